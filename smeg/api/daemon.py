@@ -1,5 +1,4 @@
-"""Sends commands to the daemon's control socket, on a new connection each, and maps its error codes to HTTP
-statuses."""
+"""Sends commands to the daemon's control socket, one connection each, and maps its error codes to HTTP statuses."""
 
 from __future__ import annotations
 

@@ -85,8 +85,7 @@ async def stream(
 async def _event_stream(
     daemon: Daemon, mesh: str | None, batch: Events, is_allowed: _SessionCheck | None
 ) -> AsyncIterator[bytes]:
-    """Yield the events in `batch`, then later ones while the session is valid. Releases the stream's slot at the
-    end."""
+    """Yield the events in `batch`, then later ones while the session is valid. Releases the slot at the end."""
     try:
         idle_seconds = 0.0
         daemon_gone = False
@@ -124,8 +123,7 @@ def _resume_request(mesh: str | None, text: str | None) -> EventsRequest | None:
 
 
 def _sse_event(kind: str, content: Mapping[str, Any], event_id: str = "") -> bytes:
-    """Encode a server-sent event. Compact JSON has no line breaks, so `content` cannot inject fields into the
-    stream."""
+    """Encode a server-sent event. Compact JSON has no line breaks, so `content` cannot inject SSE fields."""
     name = kind if kind.isascii() and kind.replace("-", "").isalnum() else "event"
     head = f"id: {event_id}\n" if event_id and event_id.isprintable() else ""
     return f"{head}event: {name}\ndata: ".encode() + orjson.dumps(content) + b"\n\n"

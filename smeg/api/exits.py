@@ -14,7 +14,7 @@ from smeg.commands.values import Changed, NoArguments, NodeText
 from smeg.steps.exits import UsedExits, offer_exit, pause_exit, use_exit
 
 router = APIRouter()
-StopExitRequest = TypedDict("LeavingExit", {"for": NotRequired[Pause | None]})
+StopExitRequest = TypedDict("StopExitRequest", {"for": NotRequired[Pause | None]})
 
 
 class UseExitArguments(ExitOptions):

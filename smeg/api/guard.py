@@ -15,7 +15,7 @@ import re
 import time
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 
 from starlette.datastructures import Headers
@@ -57,6 +57,7 @@ _API_TOKEN_ONLY = re.compile(
     re.S,
 )
 """Forbidden to browser sessions, which could use these operations to outlive their revocation or end other sessions."""
+_TOO_MANY_REQUESTS = Problem("too-many-requests", "too many requests at once", "wait a second")
 _PORT = re.compile(r":[0-9]{1,5}$")
 _PAGE_CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
@@ -86,7 +87,7 @@ class AccessPolicy:
 class Rejection:
     status: int
     problem: Problem
-    headers: Mapping[str, str]
+    headers: Mapping[str, str] = field(default_factory=dict)
 
 
 def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejection | None:
@@ -94,13 +95,13 @@ def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejectio
     hosts = [host.lower() for host in headers.getlist("host")]
     if len(hosts) != 1 or (hosts[0] not in policy.hosts and _PORT.sub("", hosts[0]) not in policy.names):
         hint = "use localhost, or start smeg-api with --host-name NAME"
-        return _rejection(403, "host-not-allowed", "the Host header does not name this service", hint)
+        return Rejection(403, Problem("host-not-allowed", "the Host header does not name this service", hint))
     origins = {f"{scheme}://{host}" for host in {*policy.hosts, *hosts} for scheme in ("http", "https")}
     is_api = path.startswith(API_PREFIX)
     foreign_origin = any(origin.lower() not in origins for origin in headers.getlist("origin"))
     if is_api and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
-        return _rejection(403, "foreign-origin", "cross-origin requests are not allowed", hint)
+        return Rejection(403, Problem("foreign-origin", "cross-origin requests are not allowed", hint))
     if is_api and path not in PUBLIC_PATHS and not _has_token(policy.token, headers):
         return _no_token()
     return None
@@ -109,16 +110,15 @@ def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejectio
 def _no_token() -> Rejection:
     hint = "send `Authorization: Bearer TOKEN`; smeg-api prints the path of the token file when it starts"
     challenge = {"www-authenticate": 'Bearer realm="smeg-api"'}
-    return _rejection(401, "no-token", "the API token is missing or invalid", hint, challenge)
+    return Rejection(401, Problem("no-token", "the API token is missing or invalid", hint), challenge)
 
 
 def check_body(method: str, headers: Headers, size: int) -> Rejection | None:
-    """Check the size and the content type of a body. Returns None if it is allowed."""
     if size > MAX_BODY:
-        return _rejection(413, "request-too-big", f"the body is larger than {MAX_BODY} bytes")
+        return Rejection(413, Problem("request-too-big", f"the body is larger than {MAX_BODY} bytes"))
     kind = headers.get("content-type", "").partition(";")[0].strip().lower()
     if size and method not in ("GET", "HEAD") and kind != "application/json":
-        return _rejection(415, "not-json", "the body must be JSON", "send `Content-Type: application/json`")
+        return Rejection(415, Problem("not-json", "the body must be JSON", "send `Content-Type: application/json`"))
     return None
 
 
@@ -133,12 +133,6 @@ def _bearer_token(headers: Headers) -> str | None:
         return None
     scheme, _, sent = values[0].partition(" ")
     return sent.strip() if scheme.lower() == "bearer" else None
-
-
-def _rejection(
-    status: int, code: str, message: str, hint: str = "", headers: Mapping[str, str] | None = None
-) -> Rejection:
-    return Rejection(status, Problem(code, message, hint), headers or {})
 
 
 class Guard:
@@ -168,7 +162,7 @@ class Guard:
         bucket = self._accepted_bucket(sender) if rejection is None else self._rejected_bucket(address)
         if not bucket.take(time.monotonic()) or self._in_flight[sender] >= MAX_IN_FLIGHT:
             retry_after = {"retry-after": str(max(1, round(bucket.seconds_until_token())))}
-            rejection = _rejection(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
+            rejection = Rejection(429, _TOO_MANY_REQUESTS, retry_after)
         if rejection is None:
             self._in_flight[sender] += 1
             try:
@@ -181,12 +175,11 @@ class Guard:
             await response(scope, receive, send)
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> Rejection | None:
-        """Read the body, and call the application. Returns a rejection if the body or the session turns out to be
-        bad."""
+        """Read the body, and call the application, unless the body or the session turns out to be invalid."""
         try:
             body = await asyncio.wait_for(_read_body(receive), BODY_TIMEOUT)
         except TimeoutError:
-            return _rejection(408, "too-slow", f"the body did not arrive within {BODY_TIMEOUT:g} s")
+            return Rejection(408, Problem("too-slow", f"the body did not arrive within {BODY_TIMEOUT:g} s"))
         if rejection := check_body(scope["method"], Headers(scope=scope), len(body)):
             return rejection
         # The session may have been revoked while the client delayed the body.
@@ -209,12 +202,13 @@ class Guard:
             token = _bearer_token(headers)
             sign_in = None if token is None else await access.sign_in_of(token, scope)
         except SmegError as error:
-            return Rejection(status_of(error.problem), error.problem, {})
+            return Rejection(status_of(error.problem), error.problem)
         if sign_in is None:
             return rejection
         if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {path}".rstrip("\n")):
             message = "a browser that has signed in with a link may not do this"
-            return _rejection(403, "needs-api-token", message, "use smeg-cli on the machine that serves the web UI")
+            hint = "use smeg-cli on the machine that serves the web UI"
+            return Rejection(403, Problem("needs-api-token", message, hint))
         scope[SIGN_IN] = sign_in
         return None
 

@@ -111,7 +111,6 @@ def local_names(address: str) -> frozenset[str]:
 
 
 def _is_in_mesh(address: str) -> bool:
-    """Whether an interface of a mesh has this address."""
     own = ipv6_addresses() if ":" in address else ipv4_addresses()
     return any(each.in_mesh and each.address == ip_address(address) for each in own)
 

@@ -114,8 +114,7 @@ class MeshAccess:
             await self.listen_at(addresses)
 
     async def listen_at(self, addresses: Mapping[str, str]) -> None:
-        """Listen at `addresses`, which maps an address to its mesh id. Closes the sockets of meshes without the web
-        UI."""
+        """Listen at `addresses` (address to mesh id), and close the sockets of meshes without the web UI."""
         await self.listeners.update(addresses, lambda mesh: mesh in self.sign_ins.meshes)
 
     async def sweep(self) -> None:
@@ -124,8 +123,7 @@ class MeshAccess:
             await self._sync_machines(mesh)
 
     async def refresh(self) -> dict[str, Problem]:
-        """Fetch the machines of all meshes with sign-ins, and revoke those of removed ones. Returns errors by mesh
-        id."""
+        """Refetch the machines of all sign-ins, and revoke those of removed ones. Returns the errors by mesh id."""
         problems, deadline = {}, asyncio.get_running_loop().time() + REFRESH_SECONDS
         for mesh in {each.mesh for each in self.sign_ins.current()}:
             try:
@@ -143,8 +141,7 @@ class MeshAccess:
         return machines.get(sign_in.address, Machine(sign_in.address, sign_in.name))
 
     def matching_sign_ins(self, text: str, sign_ins: Iterable[SignIn]) -> list[SignIn]:
-        """The sign-in with the id `text`, and all sign-ins of each machine that is called `text` or was when it signed
-        in.
+        """The sign-in with the id `text`, and all sign-ins of each machine that has this name or signed in under it.
 
         A machine chooses its own name, so renaming itself must not protect any of its sign-ins from revocation.
         """
@@ -153,16 +150,14 @@ class MeshAccess:
         return [each for each, machine in machines.items() if each.id == text or machine.id in ids]
 
     def sender(self, scope: Scope) -> Sender | None:
-        """None unless the request came directly through a mesh. A proxy is refused, because its users share its
-        address."""
+        """None unless the request came directly through a mesh: all users of a proxy would share its address."""
         mesh, client = self.listeners.mesh_at(scope), scope.get("client")
         if mesh is None or client is None or any(name in Headers(scope=scope) for name in _PROXY_HEADERS):
             return None
         return Sender(mesh, client[0])
 
     async def sign_in_of(self, token: str, scope: Scope) -> SignIn | None:
-        """The sign-in of `token`, if it is valid for this request. Raises `SmegError` if the daemon does not
-        respond."""
+        """The sign-in of `token`, if it is valid for this request. Raises `SmegError` without the daemon."""
         sign_in = self.sign_ins.find(token)
         if sign_in is None or self.sender(scope) != Sender(sign_in.mesh, sign_in.address):
             return None

@@ -86,7 +86,6 @@ class MeshListeners:
 
 
 def has_mesh_address(address: str) -> bool:
-    """Whether an interface of a mesh has this address."""
     return any(binding.address == address for binding in _host_bindings())
 
 

@@ -1,5 +1,4 @@
-"""Defines the pydantic types of request values, which accept common notations: `"443"` for a port, `24h` for a
-duration.
+"""Defines the pydantic types of request values, which accept notations like `"443"` for a port, or `24h`.
 
 The OpenAPI document lists these notations as alternative string patterns.
 """
@@ -42,8 +41,7 @@ _BLANK = "[ \\t\\r\\n]*"
 
 @dataclass(frozen=True, slots=True)
 class FromText:
-    """An `Annotated` marker: a string is first parsed with `read`, and the result is validated as the annotated
-    type."""
+    """An `Annotated` marker: a string is first parsed with `read`, and then validated as the annotated type."""
 
     read: Callable[[str], object]
     pattern: str = ""

@@ -89,7 +89,7 @@ class OldSettings(Body):
     description: str | None = None
 
     def notes(self) -> dict[str, list[str]]:
-        """Notes about settings that were not used. Empty if there are none."""
+        """The response field `notes`, which lists the ignored settings. An empty dict if there are none."""
         advice = "was not used: set it in the configuration of smeg-node"
         notes = [f"{name} {advice}" for name in _NODE_SETTINGS if getattr(self, name)]
         return {"notes": notes} if notes else {}
@@ -152,9 +152,8 @@ def _set_profile(daemon: Daemon, mesh: str, body: OldSettings) -> None:
 
 def _refuse_port(port: int | None) -> None:
     if port is not None:
-        raise LocalError(
-            "port-configured", "set the port of a mesh with wireguardPort in the configuration of smeg-node"
-        )
+        message = "set the port of a mesh with wireguardPort in the configuration of smeg-node"
+        raise LocalError("port-configured", message)
 
 
 def _old_mesh(daemon: Daemon, name: str) -> dict[str, Any]:

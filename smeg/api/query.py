@@ -23,15 +23,14 @@ MAX_RESULT = 16 * 1024 * 1024
 
 
 def evaluate(expression: str, members: list[Any]) -> Any:
-    """Evaluate an expression over the members. Raises `LocalError` (`bad-query`)."""
+    """Raises `LocalError` (`bad-query`) for an invalid expression, or one that exceeds the limits."""
     request = orjson.dumps({"expression": expression, "members": members})
     command = [sys.executable, "-m", "smeg.api.query"]
     try:
         process = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
     except subprocess.TimeoutExpired:
-        raise LocalError(
-            "bad-query", f"the query took longer than {TIMEOUT_SECONDS} s", "use a simpler expression"
-        ) from None
+        message = f"the query took longer than {TIMEOUT_SECONDS} s"
+        raise LocalError("bad-query", message, "use a simpler expression") from None
     if process.returncode != 0 or len(process.stdout) > MAX_RESULT:
         raise LocalError("bad-query", "the result of the query is too large", "use a simpler expression")
     response = orjson.loads(process.stdout)

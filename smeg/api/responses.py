@@ -55,14 +55,11 @@ def install_error_handlers(app: FastAPI) -> None:
         code = {404: "unknown-path", 405: "bad-method"}.get(error.status_code, "bad-request")
         if error.status_code == 400 and isinstance(error.__cause__, UnicodeDecodeError):
             # Report this like a body that is not JSON.
-            position = error.__cause__.start
-            return error_response(
-                422, Problem(code, f"body: is not UTF-8 from byte {position} on", "send JSON in UTF-8")
-            )
+            message = f"body: is not UTF-8 from byte {error.__cause__.start} on"
+            return error_response(422, Problem(code, message, "send JSON in UTF-8"))
         status = 422 if error.status_code == 400 else error.status_code
         response = error_response(status, Problem(code, str(error.detail), "see /api/openapi.json for all routes"))
-        for name, value in (error.headers or {}).items():
-            response.headers[name] = value
+        response.headers.update(error.headers or {})
         return response
 
     @app.exception_handler(Exception)

@@ -48,8 +48,7 @@ _SCHEMA_NAMES = {
     "ShareSubnetRequest": "Sharing",
     "UseExitArguments": "UsingExit",
 }
-"""Classes whose OpenAPI schema has another name. Generated clients depend on the schema names, so these never
-change."""
+"""The released OpenAPI schema names of renamed classes. Generated clients depend on them, so they never change."""
 
 
 class Body(BaseModel):
@@ -62,7 +61,7 @@ def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
     """The model of a request body that has the fields `names` of `typed`."""
     fields = {name: (request_type(field.type), _field(typed, name)) for name, field in fields_of(typed).items()}
     chosen: dict[str, Any] = {name: fields[name] for name in names}
-    return create_model(f"{_schema_name(typed)}Body", __base__=Body, **chosen)
+    return create_model(_SCHEMA_NAMES.get(typed.__name__, typed.__name__) + "Body", __base__=Body, **chosen)
 
 
 @cache
@@ -71,7 +70,7 @@ def response_model(typed: type) -> type[BaseModel]:
     fields: dict[str, Any] = {
         name: (response_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
     }
-    return create_model(_schema_name(typed), **fields)
+    return create_model(_SCHEMA_NAMES.get(typed.__name__, typed.__name__), **fields)
 
 
 def response_type(hint: Any) -> Any:
@@ -84,10 +83,6 @@ def response_type(hint: Any) -> Any:
     if origin in (None, Literal, Annotated):
         return hint
     return GenericAlias(origin, tuple(map(response_type, inner)))
-
-
-def _schema_name(typed: type) -> str:
-    return _SCHEMA_NAMES.get(typed.__name__, typed.__name__)
 
 
 def _field(typed: type, name: str) -> Any:
@@ -105,8 +100,7 @@ def field_documentation(typed: type, name: str) -> dict[str, Any]:
 
 @cache
 def _docstrings(typed: type) -> dict[str, str]:
-    """The docstrings of the fields by name. Neither they nor a `TypedDict`'s bases exist at runtime: parse the
-    source."""
+    """The fields' docstrings by name, parsed from the source: a `TypedDict` keeps neither them nor its bases."""
     definition = _classes(typed.__module__).get(typed.__name__)
     if definition is None:
         return {}

@@ -1,5 +1,4 @@
-"""Runs uvicorn with connection limits and idle timeouts, on one main socket and on sockets that are added at
-runtime."""
+"""Runs uvicorn with connection limits and idle timeouts, on a main socket and on sockets added at runtime."""
 
 from __future__ import annotations
 
@@ -56,7 +55,7 @@ class Connection(H11Protocol):
 
     @property
     def _is_authenticated(self) -> bool:
-        """Whether the newest request had a valid token."""
+        """Whether the latest request had a valid token."""
         return self.cycle is not None and bool(self.cycle.scope.get(AUTHENTICATED))
 
     @property

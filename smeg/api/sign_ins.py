@@ -112,7 +112,7 @@ class SignIns:
         return secret
 
     def check_link(self, secret: str, mesh: str) -> None:
-        """Raises `LocalError` (`link-invalid`)."""
+        """Raise `LocalError` (`link-invalid`) unless `secret` belongs to an unused, unexpired link of `mesh`."""
         link = self._links.get(self._digest(secret))
         if link is None or link.mesh != mesh or not 0 <= self._clock() - link.created < LINK_SECONDS:
             message = "this link has been used, has expired, or is incomplete"

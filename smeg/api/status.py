@@ -1,5 +1,4 @@
-"""Implements the REST operations for metrics, `doctor`, convergence, and generating and validating configuration
-files."""
+"""Implements the REST operations for metrics, `doctor`, convergence and configuration files."""
 
 from __future__ import annotations
 

@@ -135,13 +135,8 @@ async def sign_out(access: AccessParam, request: Request) -> Response:
 
 
 def _rows(access: MeshAccess, sign_ins: Iterable[SignIn]) -> list[SignInRow]:
-    return [
-        SignInRow(
-            id=each.id,
-            name=access.machine_of(each).name,
-            address=each.address,
-            created=each.created,
-            expires=each.expires,
-        )
-        for each in sign_ins
-    ]
+    def row(each: SignIn) -> SignInRow:
+        name = access.machine_of(each).name
+        return SignInRow(id=each.id, name=name, address=each.address, created=each.created, expires=each.expires)
+
+    return [row(each) for each in sign_ins]

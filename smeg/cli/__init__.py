@@ -1,9 +1,8 @@
-"""`smeg-cli`: sends requests to the daemon over the control socket, and shows the results.
+"""Implements `smeg-cli`, which sends requests to the daemon's control socket and prints the responses.
 
-A user types `smeg-cli members home`:
+The subpackages hold the commands by topic, and the modules here are what they share. For `smeg-cli members home`:
 
-1. `main.py` imports only the module of that command (`lazy_group.py`), so that the program starts quickly.
-2. `monitoring/members.py` sends the request with the shared options (`settings.py`). It prints the answer as a table
-   (`output.py`), or unchanged with `--json`.
-3. If the daemon knows no such mesh, `program.py` prints the error with its hint, and ends with status 1.
+1. `main.py` imports only the module of that command (`lazy_group.py`), so that smeg-cli starts quickly.
+2. `monitoring/members.py` sends the request (`settings.py`), and prints a table (`output.py`) or, with `--json`, JSON.
+3. If there is no such mesh, `program.py` prints the error with its hint, and exits with status 1.
 """

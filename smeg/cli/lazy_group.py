@@ -1,4 +1,4 @@
-"""A group of commands that imports only the module of the command that is run."""
+"""Provides a click group that imports a command's module only when the command is run, to keep startup fast."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ class CommandEntry(NamedTuple):
 
     name: str
     module: str
-    """The module in this folder that has the command."""
+    """The module that defines the command, relative to `smeg.cli`."""
     summary: str
-    """The first sentence of the command's help. It is repeated here so that `--help` loads no command."""
+    """The first sentence of the command's help, duplicated here so that `--help` imports no command."""
 
 
 class LazyGroup(SectionedGroup):
-    """A group whose commands are in `table`, which a subclass sets. Help and completion load none of them."""
+    """A group whose commands are listed in `table`, which a subclass sets. Help and completion import none of them."""
 
     table: ClassVar[Mapping[str, tuple[CommandEntry, ...]]]
     """The commands under their headings, in the order of `--help`."""
@@ -46,10 +46,10 @@ class LazyGroup(SectionedGroup):
         return commands[cmd_name]
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[click.shell_completion.CompletionItem]:
-        # Only a shell that completes a word needs this module.
+        # Imported late: only tab completion needs it.
         from click.shell_completion import CompletionItem
 
-        # The method of `click.Group` would load each command that it proposes.
+        # `click.Group.shell_complete` would import every command that it proposes.
         entries = [entry for entry in self._by_name.values() if entry.name.startswith(incomplete)]
         options = click.Command.shell_complete(self, ctx, incomplete)
         return [CompletionItem(entry.name, help=entry.summary) for entry in entries] + options

@@ -1,7 +1,7 @@
-"""Translates commands and options of the predecessor of smegmesh into today's.
+"""Translates command lines of smegmesh's predecessor into the current syntax.
 
-The predecessor had options instead of arguments: `query-mesh -m MESH -q QUERY` is now `query-mesh MESH QUERY`. For an
-option without an equivalent, the error message explains what to do instead. None of this is in any help text.
+The predecessor took options where smeg-cli takes positional arguments: `query-mesh -m MESH -q QUERY` is now
+`query-mesh MESH QUERY`. An option without an equivalent gives an error with advice. No help text lists these forms.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 import click
 
 RENAMED_COMMANDS: Mapping[str, str] = {"get-mesh": "members", "put-service": "set-service"}
-"""Old names of commands, with their present names."""
+"""The current name of each old command."""
 
 _MESH = {"-m": "mesh", "--mesh": "mesh", "--meshid": "mesh"}
 NOW_POSITIONAL: Mapping[str, Mapping[str, str]] = {
@@ -23,8 +23,7 @@ NOW_POSITIONAL: Mapping[str, Mapping[str, str]] = {
     "set-service": {**_MESH, "-s": "service", "--service": "service"},
     "delete-service": {**_MESH, "-s": "service", "--service": "service"},
 }
-"""For each command, the old options that are arguments now. The arguments have the order in which they first appear
-here."""
+"""By command: the old options that are now positional arguments, in the order of those arguments."""
 
 _NODE_SETTING = "it is now a setting of the whole node in the configuration file"
 _USE_TOKEN = "a token replaces it: run `smeg-cli invite MESH` on a member, then `smeg-cli join-mesh FILE` here"
@@ -45,7 +44,7 @@ REMOVED_OPTIONS: Mapping[str, Mapping[str, str]] = {
     "join-mesh": _NOW_SETTINGS | dict.fromkeys(("-m", "--meshid", "-i", "--ip"), _USE_TOKEN),
     "set-service": dict.fromkeys(("-v", "--value"), "use --port, --protocol and --text"),
 }
-"""For each command, the old options without an equivalent, and what to do instead."""
+"""By command: the old options without an equivalent, and what to do instead."""
 _TRANSLATED_COMMANDS = {*RENAMED_COMMANDS, *NOW_POSITIONAL, *REMOVED_OPTIONS}
 _OPTIONS_WITH_VALUE = ("--socket", "--timeout", "--format")
 
@@ -56,21 +55,21 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
     if index is None or words[index] not in _TRANSLATED_COMMANDS:
         return list(words)
     command = RENAMED_COMMANDS.get(words[index], words[index])
-    gone = REMOVED_OPTIONS.get(command, {})
+    removed = REMOVED_OPTIONS.get(command, {})
     arguments = NOW_POSITIONAL.get(command, {})
-    after = list(words[index + 1 :])
+    remaining = list(words[index + 1 :])
     values: dict[str, str] = {}
     others: list[str] = []
-    while after:
-        name, equals, value = after.pop(0).partition("=")
+    while remaining:
+        name, equals, value = remaining.pop(0).partition("=")
         if name == "--":
-            others += [name, *after]
+            others += [name, *remaining]
             break
-        if name in gone:
+        if name in removed:
             context = click.Context(click.Command(command), info_name=f"smeg-cli {command}")
-            raise click.UsageError(f"{command} no longer has {name}: {gone[name]}", context)
-        if name in arguments and (equals or after) and arguments[name] not in values:
-            values[arguments[name]] = value if equals else after.pop(0)
+            raise click.UsageError(f"{command} no longer has {name}: {removed[name]}", context)
+        if name in arguments and (equals or remaining) and arguments[name] not in values:
+            values[arguments[name]] = value if equals else remaining.pop(0)
         else:
             others.append(name + equals + value)
     positional = [values[name] for name in dict.fromkeys(arguments.values()) if name in values]

@@ -1,8 +1,8 @@
-"""`smeg-cli`: the table of all commands. Only the module of the command that is run is loaded.
+"""Defines the entry point of `smeg-cli` and its table of commands. Only the module of the invoked command is imported.
 
-A command is a function with click's decorators. Most send one of `smeg/commands/` with `CliSettings.ask`, and print the
-answer with `CliSettings.show`. The names of meshes and nodes are sent as they were typed, and the daemon resolves
-them. `program.py` turns every error into a message and an exit status.
+Each command is a click function. Most send a request from `smeg/commands/` with `CliSettings.ask`, and print the
+response with `CliSettings.show`. Mesh and node names are sent as typed, and the daemon resolves them. `program.py`
+turns every exception into a message and an exit status.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ COMMANDS = {
         CommandEntry("accept-loss", "membership.meshes", "Continue without the data that a damaged database has lost."),
     ),
     "Shell": (
-        CommandEntry("completion", "manual", "Print a script for tab completion in SHELL."),
+        CommandEntry("completion", "completion", "Print a script for tab completion in SHELL."),
         CommandEntry("manual", "manual", "Show the manual, or a PAGE of the documentation, such as dns."),
     ),
 }
@@ -127,8 +127,8 @@ ADMIN_COMMANDS = {
     "grant NAME": "Allow `--prefix NETWORK` or `--exit`, or add a `--tag TAG`.",
     "rules edit": "Edit the access rules (ACL): who may reach which ports.",
 }
-"""With `COMMON_COMMANDS`, the commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
-_MORE = "`COMMAND --help` lists options, such as --json. `--help-all` lists all commands.\n"
+"""`--help` lists only these and `COMMON_COMMANDS`, so that it fits an 80x24 terminal."""
+_HELP_FOOTER = "`COMMAND --help` lists options, such as --json. `--help-all` lists all commands.\n"
 
 
 class SmegCli(LazyGroup, Program):
@@ -141,7 +141,7 @@ class SmegCli(LazyGroup, Program):
         formatter.write_heading("Only on an admin's machine (`status` names an admin)")
         with formatter.indentation():
             formatter.write_dl(list(ADMIN_COMMANDS.items()))
-        formatter.write(_MORE)
+        formatter.write(_HELP_FOOTER)
 
     def whole_help(self, ctx: click.Context) -> str:
         formatter = ctx.make_formatter()
@@ -149,7 +149,7 @@ class SmegCli(LazyGroup, Program):
         return formatter.getvalue()
 
 
-def _show_whole_help(context: click.Context, parameter: click.Parameter, is_given: bool) -> None:
+def _show_full_help(context: click.Context, parameter: click.Parameter, is_given: bool) -> None:
     if is_given and not context.resilient_parsing:
         assert isinstance(context.command, SmegCli)
         click.echo(context.command.whole_help(context), nl=False)
@@ -158,7 +158,7 @@ def _show_whole_help(context: click.Context, parameter: click.Parameter, is_give
 
 @click.group(cls=SmegCli, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(__version__, prog_name="smeg-cli")
-@click.option("--help-all", is_flag=True, is_eager=True, expose_value=False, callback=_show_whole_help,
+@click.option("--help-all", is_flag=True, is_eager=True, expose_value=False, callback=_show_full_help,
               help="List all commands and exit.")  # fmt: skip
 @shared_options
 def main() -> None:

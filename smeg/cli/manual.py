@@ -1,4 +1,4 @@
-"""`smeg-cli completion` and `manual`: prints completion scripts for shells, the manual page, and the documentation."""
+"""Implements `smeg-cli manual`, which builds the man page from click's help texts, or prints a page of the docs."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from importlib import resources
 from importlib.resources.abc import Traversable
 
 import click
-from click.shell_completion import ShellComplete, get_completion_class
 
 from smeg import __version__
 from smeg.cli.parameters import KnownName
@@ -18,7 +17,6 @@ from smeg.cli.program import with_settings
 from smeg.cli.sections import first_sentence, subcommands
 from smeg.cli.settings import CliSettings
 
-SHELLS = ("bash", "zsh", "fish")
 _FORMER_NAMES = {
     "acls": "restrict-access rules",
     "admins": "back-up second-admin state-folder",
@@ -50,37 +48,14 @@ _FORMER_NAMES = {
     "upgrade": "compatibility older-releases upgrade-a-mesh upgrading",
     "web-ui": "web-page",
 }
-"""For each page, the pages of earlier releases that it has replaced. Their names lead to it."""
+"""For each documentation page, the names of the older pages that it replaced. They still work as aliases."""
 _PROGRAM = "smeg-cli"
-_COMPLETION_VARIABLE = "_SMEG_CLI_COMPLETE"
 _SHARED_OPTIONS = ("socket", "json", "format", "timeout", "help")
 _FILES = (
     ("/etc/smegmesh/node.yaml", "The configuration of smeg-node. Without root: ~/.config/smegmesh/node.yaml."),
     ("/var/lib/smegmesh/node.yaml", "The configuration of smeg-node where /etc is read-only."),
     ("/run/smegmesh/control.sock", "The socket of smeg-node. Without root: it is in $XDG_RUNTIME_DIR/smegmesh."),
 )
-
-
-@click.command()
-@click.argument("shell", type=click.Choice(SHELLS))
-@with_settings
-def completion(settings: CliSettings, shell: str) -> None:
-    """Print a script for tab completion in SHELL.
-
-    To install the script, run the line for your shell:
-
-        smeg-cli completion bash > /etc/bash_completion.d/smeg-cli
-
-        smeg-cli completion zsh > "${fpath[1]}/_smeg-cli"
-
-        smeg-cli completion fish > ~/.config/fish/completions/smeg-cli.fish
-    """
-    shell_class = get_completion_class(shell)
-    assert shell_class is not None, "click knows these three"
-    completer = shell_class(click.Group(), {}, _PROGRAM, _COMPLETION_VARIABLE)
-    # The `source` method of the subclass would start the shell to find out its version.
-    text = ShellComplete.source(completer)
-    settings.show_text("script", text)
 
 
 def _pages() -> dict[str, Traversable]:
@@ -119,8 +94,8 @@ def _manual_text(program: click.Group) -> str:
             if records := [record for option in options if (record := option.get_help_record(context))]:
                 with formatter.section("Options"):
                     formatter.write_dl(records)
-        for name, inner in subcommands(command).items() if isinstance(command, click.Group) else ():
-            write(inner, click.Context(inner, info_name=name, parent=context))
+        for name, subcommand in subcommands(command).items() if isinstance(command, click.Group) else ():
+            write(subcommand, click.Context(subcommand, info_name=name, parent=context))
 
     write(program, click.Context(program, info_name=_PROGRAM))
     formatter.write_paragraph()
@@ -134,7 +109,7 @@ def _own_options(command: click.Command) -> list[click.Parameter]:
 
 def _documentation(page: str) -> str:
     pages = _pages()
-    page = next((present for present, former in _FORMER_NAMES.items() if page in former.split()), page)
+    page = next((current for current, former in _FORMER_NAMES.items() if page in former.split()), page)
     if page not in pages:
         raise click.BadParameter(f"there is no page {page!r}; the pages are {', '.join(sorted(pages))}")
     return pages[page].read_text(encoding="utf-8")
@@ -169,9 +144,9 @@ def manual_page(program: click.Group, name: str) -> str:
 
 def _command_lines(command: click.Command, context: click.Context, name: str) -> Iterator[str]:
     if isinstance(command, click.Group):
-        for inner_name, inner in subcommands(command).items():
-            inner_context = click.Context(inner, info_name=inner_name, parent=context)
-            yield from _command_lines(inner, inner_context, f"{name} {inner_name}")
+        for subname, subcommand in subcommands(command).items():
+            subcontext = click.Context(subcommand, info_name=subname, parent=context)
+            yield from _command_lines(subcommand, subcontext, f"{name} {subname}")
         return
     arguments = [p.make_metavar(context) for p in command.params if isinstance(p, click.Argument)]
     own = _own_options(command)

@@ -1,6 +1,6 @@
-"""Types for arguments that are prefixes, networks, addresses or tags.
+"""Defines the click parameter types for prefixes, networks, addresses and tags.
 
-They are not in `parameters.py`, which every command loads, because their parsers are slow to import.
+Their parsers are slow to import, so they are not in `parameters.py`, which every command loads.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from smeg.model.routes.local_shares import read_network
 
 
 def prefix(text: str) -> str:
-    """An IPv4 or IPv6 prefix that a node may offer, in canonical form. No bit after its length may be set."""
+    """An IPv4 or IPv6 prefix that a node may advertise, in canonical form. Host bits must be zero."""
     try:
         return str(values.granted_prefix(notation.single_spaced(text)))
     except ValueError as error:
@@ -25,7 +25,7 @@ def prefix(text: str) -> str:
 
 
 def network(text: str) -> str:
-    """An IPv4 or IPv6 network. An address in it with the prefix length, as `ip address` prints it, is accepted too."""
+    """An IPv4 or IPv6 network. Host bits may be set, as in the output of `ip address`."""
     try:
         return str(read_network(notation.single_spaced(text)))
     except LocalError as error:
@@ -46,12 +46,11 @@ def address(text: str) -> str:
 
 
 def member_ipv4(text: str) -> str:
-    """A value of `ipv4Address`."""
+    """A member's IPv4 address or `auto`, as for the configuration key `ipv4Address`."""
     return str(parse_argument(values.member_ipv4, text) or "auto")
 
 
 def mesh_ipv4_network(text: str) -> str:
-    """The IPv4 network of a mesh."""
     try:
         return str(parse_mesh_network(text))
     except ValueError as error:

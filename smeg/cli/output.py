@@ -1,10 +1,10 @@
-"""Prints tables, fields and messages, and formats the values in the daemon's answers.
+"""Prints messages, tables and `label: value` lists, and formats the values in the daemon's responses.
 
-Tables are plain aligned columns. Only a table that is too wide for a terminal is drawn by rich, which is slow to load.
-A missing value is shown as `-`, because the daemon may be of another release.
+Tables are plain aligned columns. Only a table that is too wide for the terminal is drawn by rich, which is slow to
+import. A missing value is shown as `-`, because the daemon may run another release.
 
-Text from other nodes, such as their names, is printed with all control characters escaped. Otherwise a member could
-control the terminals of others.
+Text from other nodes, such as their names, is printed with control characters escaped. Otherwise a member could inject
+escape sequences into the terminals of others.
 """
 
 from __future__ import annotations
@@ -26,16 +26,22 @@ from smeg.dns_labels import readable
 from smeg.text_decoding import without_shaping
 
 _GAP = 2
-"""Blanks between two columns."""
+"""Spaces between two columns."""
 NO_WRAP_COLUMN = "ADDRESS"
-"""The column whose cells are never broken, because people copy them. Others are wrapped instead."""
+"""The column that is never wrapped, because users copy its cells."""
 _MAX_WRAPPED_ROWS = 200
-"""The most rows that are wrapped to the width of a terminal. That takes milliseconds for each row."""
+"""Longer tables are not wrapped, because rich takes milliseconds per row."""
+_PIPED_LABELS = {
+    "dns record": "given name",
+    "dns records": "given names",
+    "points to": "leads to",
+    "path mtu": "largest packet",
+}
+"""Outside a terminal, `show` and `why` keep the labels of release 6, because scripts may parse them."""
 
 
 def sanitise(text: str) -> str:
-    """`text` with internationalised names decoded, and with escapes for characters that are not printed as themselves:
-    control characters, direction overrides and lone surrogates."""
+    """Decode punycode names in `text`, and escape control characters, bidi overrides and lone surrogates."""
     text = readable(text)
     if text.isprintable():
         return text
@@ -57,30 +63,28 @@ _STATE_COLOURS: Mapping[str, str] = {
     "quarantined": "yellow",
     "not healthy": "red",
 }
-"""The colours of cells that contain only a state."""
 TERMINAL_STATE_NAMES = {"alive": "online", "pruned": "offline"}
-"""The words for the states of members on a terminal."""
+"""Friendlier names of member states, for terminals only."""
 
 
 def coloured(text: str, colour: str, err: bool = False) -> str:
-    """`text` in a colour if the output is a terminal: see no-color.org. `err` stands for standard error."""
+    """`text` in a colour, if standard output (or, with `err`, standard error) is a terminal and NO_COLOR is unset."""
     return click.style(text, fg=colour) if uses_colour(sys.stderr if err else sys.stdout) else text
 
 
 def print_message(text: str, lead: str = "", err: bool = False) -> None:
-    """Print text for people after `lead`, wrapped on a terminal. Only data and tables are printed in other ways."""
+    """Print the prefix `lead` and `text`, word-wrapped on a terminal."""
     click.echo(wrapped(text, sys.stderr if err else sys.stdout, lead), err=err)
 
 
 def confirm(question: str, *, abort: bool = False, default: bool = False) -> bool:
-    """Ask a question on standard error. With `abort`, the answer no raises `click.Abort`."""
+    """Ask a yes/no question on standard error. With `abort`, "no" raises `click.Abort`."""
     prompt = wrapped(f"{sanitise(question)} {'[Y/n]' if default else '[y/N]'}:", sys.stderr)
     return click.confirm(prompt, default=default, abort=abort, prompt_suffix=" ", show_default=False, err=True)
 
 
 def print_labelled(label: str, text: str, colour: str, err: bool = False) -> None:
-    """Print `label: text`. Further lines of the text are aligned below the first one. Commands in backticks get
-    `sudo` if this user needs it."""
+    """Print `label: text`, with further lines aligned. Commands in backticks get `sudo` if this user needs it."""
     first, *others = with_sudo_in_text(text).split("\n")
     print_message(sanitise(first), f"{coloured(label, colour, err)}: ", err)
     for line in others:
@@ -93,11 +97,11 @@ def uses_colour(stream: TextIO | None = None) -> bool:
 
 Row = Mapping[str, object]
 Cell = str | Callable[[R], str]
-"""The name of the field that a cell shows, or a function that makes its text."""
+"""How a column gets its text: the name of a field of the row, or a function of the row."""
 
 
 def cell_text(row: Row, name: str) -> str:
-    """A field as text; `-` if it is missing, because the daemon may be of another release."""
+    """A field as text, or `-` if it is missing or empty."""
     value = row.get(name)
     if isinstance(value, list):
         return " ".join(map(str, value)) or "-"
@@ -109,7 +113,7 @@ def short_id(row: Row, name: str) -> str:
 
 
 def name_and_id(name: object, node: object, is_device: bool = False) -> str:
-    """Says whom a command has found. For a device, `node` is the id of its peer. An older daemon may give no id."""
+    """Format `name (id)`. For a device, `node` is the id of its peer. An older daemon may send no id."""
     row = {"name": name, "node": node}
     if not (name and node):
         return cell_text(row, "name") if name else short_id(row, "node")
@@ -126,7 +130,7 @@ def relay_names(row: Mapping[str, Any]) -> str:
 
 
 def local_time(at: object) -> str:
-    """A time in seconds since 1970 as the local date and time. Empty if there is none."""
+    """A Unix timestamp as local date and time; empty if it is missing or out of range."""
     if not isinstance(at, int) or not 0 < at < 2**33:
         return ""
     try:
@@ -137,13 +141,12 @@ def local_time(at: object) -> str:
 
 
 def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:
-    """Print a table with a line for each row. `columns` has the cell for each heading. `optional` is as in
-    `show_table`."""
+    """Print one table line per row. `columns` maps each heading to its `Cell`. For `optional`, see `show_table`."""
     show_table(list(columns), _cells(rows, columns), optional)
 
 
 def show_rows_unwrapped(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> None:
-    """Like `show_rows`, but with all columns and unbroken lines, however narrow the terminal is."""
+    """Like `show_rows`, but never drops a column or wraps a line, however narrow the terminal is."""
     _print_aligned(list(columns), [[sanitise(cell) or "-" for cell in row] for row in _cells(rows, columns)])
 
 
@@ -153,10 +156,9 @@ def _cells(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]
 
 
 def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: Sequence[str] = ()) -> None:
-    """Print a table on standard output. Each row has as many cells as there are columns.
+    """Print a table on standard output.
 
-    `optional` names the columns that are left out on a narrow terminal, the least important first. In a pipe, programs
-    always get all columns.
+    `optional` names the columns to drop on a narrow terminal, the least important first. A pipe gets all columns.
     """
     cells = [[sanitise(cell) for cell in row] for row in rows]
     if not sys.stdout.isatty():
@@ -168,31 +170,32 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
             row[at] = TERMINAL_STATE_NAMES.get(row[at], row[at])
     width = terminal_width()
     columns, cells = _fitting_columns(columns, cells, optional, width)
-    if _total(_widths(columns, cells)) <= width or len(cells) > _MAX_WRAPPED_ROWS:
+    if _total_width(_widths(columns, cells)) <= width or len(cells) > _MAX_WRAPPED_ROWS:
         _print_aligned(columns, cells)
     else:
-        _draw(columns, cells, width)
+        _print_wrapped(columns, cells, width)
 
 
 def show_truncated_table(
     columns: Sequence[str], rows: Iterable[Sequence[str]], steps: Iterable[tuple[str, int]]
 ) -> None:
-    """Print a table with one line of the terminal for each row. Until the table fits, each step cuts a column down to
-    at most so many characters. A step to 0 leaves the column out. The first column has names, and keeps their ends."""
+    """Print a table with one terminal line per row. `steps` are applied in order until the table fits: each
+    `(column, min_width)` truncates that column, or drops it if `min_width` is 0. Cells of the first column keep their
+    last characters, which often tell names apart."""
     cells = [[sanitise(cell) for cell in row] for row in rows]
     widths, limit = dict(zip(columns, _widths(columns, cells), strict=True)), terminal_width()
-    for column, least in steps:
-        excess = _total(list(widths.values())) - limit
-        if excess > 0 and least == 0:
+    for column, min_width in steps:
+        excess = _total_width(list(widths.values())) - limit
+        if excess > 0 and min_width == 0:
             del widths[column]
         elif excess > 0:
-            widths[column] = min(widths[column], max(least, widths[column] - excess))
+            widths[column] = min(widths[column], max(min_width, widths[column] - excess))
     kept = [(index, widths[column]) for index, column in enumerate(columns) if column in widths]
-    head, *body = ([_cut(row[at], width, keeps_end=at == 0) for at, width in kept] for row in (columns, *cells))
+    head, *body = ([_truncate(row[at], width, keeps_end=at == 0) for at, width in kept] for row in (columns, *cells))
     _print_aligned(head, body)
 
 
-def _cut(text: str, width: int, keeps_end: bool) -> str:
+def _truncate(text: str, width: int, keeps_end: bool) -> str:
     if _length(text) <= width:
         return text
     end = text[len(text) - width // 3 :] if keeps_end else ""
@@ -203,14 +206,14 @@ def _cut(text: str, width: int, keeps_end: bool) -> str:
 
 
 def terminal_width() -> int:
-    # Only a terminal needs shutil, which loads three libraries for compression.
+    # Imported late: shutil loads three compression libraries.
     from shutil import get_terminal_size
 
     return get_terminal_size().columns
 
 
 def _length(text: str) -> int:
-    """The width of a text. On a terminal, some characters are twice as wide as others, and some have no width."""
+    """The width of `text` in terminal cells, where some characters take two and others none."""
     return len(text) if text.isascii() or not sys.stdout.isatty() else width_on_terminal(text)
 
 
@@ -218,7 +221,7 @@ def _widths(columns: Sequence[str], cells: list[list[str]]) -> list[int]:
     return [max(map(_length, texts)) for texts in zip(columns, *cells, strict=True)]
 
 
-def _total(widths: Sequence[int]) -> int:
+def _total_width(widths: Sequence[int]) -> int:
     return sum(widths) + _GAP * (len(widths) - 1)
 
 
@@ -232,19 +235,20 @@ def _print_aligned(columns: Sequence[str], cells: list[list[str]]) -> None:
         )
         return "".join(padded).rstrip()
 
-    # A single write prints thousands of lines at once.
+    # One write for the whole table, which may have thousands of lines.
     click.echo("\n".join([click.style(line(columns), bold=True) if has_colour else line(columns), *map(line, cells)]))
 
 
 def _with_state_colour(cell: str) -> str:
-    """A state may be followed by a gap and more text."""
+    """Colour the state name at the start of a cell, if there is one."""
     state, gap, rest = cell.partition(" " * _GAP)
     return click.style(state, fg=_STATE_COLOURS[state]) + gap + rest if state in _STATE_COLOURS else cell
 
 
 def show_fields(fields: Iterable[tuple[str, str]]) -> None:
-    """Print `label: value` lines on standard output, with aligned values."""
-    lines = [(f"{label}:", sanitise(value)) for label, value in fields]
+    """Print aligned `label: value` lines on standard output."""
+    renamed = {} if sys.stdout.isatty() else _PIPED_LABELS
+    lines = [(f"{renamed.get(label, label)}:", sanitise(value)) for label, value in fields]
     width = max((len(label) for label, _ in lines), default=0)
     for label, value in lines:
         shown = coloured(value, _STATE_COLOURS[value]) if value in _STATE_COLOURS else value
@@ -254,19 +258,19 @@ def show_fields(fields: Iterable[tuple[str, str]]) -> None:
 def _fitting_columns(
     columns: Sequence[str], cells: list[list[str]], optional: Sequence[str], width: int
 ) -> tuple[list[str], list[list[str]]]:
-    """The columns that fit into `width` characters, with gaps of `_GAP` characters."""
+    """Drop `optional` columns, in order, until the table fits into `width` characters."""
     kept = list(range(len(columns)))
     widths = _widths(columns, cells)
     for name in optional:
-        if _total([widths[index] for index in kept]) <= width:
+        if _total_width([widths[index] for index in kept]) <= width:
             break
         kept = [index for index in kept if columns[index] != name]
     return [columns[index] for index in kept], [[row[index] for index in kept] for row in cells]
 
 
-def _unbroken_columns(columns: Sequence[str], cells: list[list[str]], width: int) -> list[bool]:
-    """For each column, whether its cells are never wrapped. This is the case for addresses, and for other columns of
-    single words if the table fits when the rest is wrapped between words."""
+def _no_wrap_columns(columns: Sequence[str], cells: list[list[str]], width: int) -> list[bool]:
+    """For each column, whether wrapping is forbidden: always for addresses, and for single-word columns if wrapping the
+    other columns at spaces makes the table fit."""
     texts = [[column, *(row[index] for row in cells)] for index, column in enumerate(columns)]
     min_width = sum(max(len(word) for text in each for word in text.split() or [""]) + _GAP for each in texts) - _GAP
     return [
@@ -275,15 +279,15 @@ def _unbroken_columns(columns: Sequence[str], cells: list[list[str]], width: int
     ]
 
 
-def _draw(columns: Sequence[str], cells: list[list[str]], width: int) -> None:
-    # Loading rich takes a third of the time of a command.
+def _print_wrapped(columns: Sequence[str], cells: list[list[str]], width: int) -> None:
+    # Imported late: rich takes a third of a command's run time.
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
 
     table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
-    for column, unbroken in zip(columns, _unbroken_columns(columns, cells, width), strict=True):
-        table.add_column(column, overflow="fold", no_wrap=unbroken)
+    for column, no_wrap in zip(columns, _no_wrap_columns(columns, cells, width), strict=True):
+        table.add_column(column, overflow="fold", no_wrap=no_wrap)
     for row in cells:
         # rich would interpret markup in plain strings, but not in a `Text`.
         table.add_row(*(Text(cell, style=_STATE_COLOURS.get(cell, "")) for cell in row))
@@ -291,7 +295,6 @@ def _draw(columns: Sequence[str], cells: list[list[str]], width: int) -> None:
 
 
 def ago(value: object) -> str:
-    """An age in seconds as text."""
     return "-" if value is None else f"{duration_text(value)} ago"
 
 
@@ -330,5 +333,5 @@ def size_text(value: object) -> str:
 
 
 def labelled_fields(result: Row, *names: str) -> list[tuple[str, str]]:
-    """These fields of an answer, in the form that `show_fields` takes."""
+    """The fields `names` of a response, as the pairs that `show_fields` takes."""
     return [(name, cell_text(result, name)) for name in names]

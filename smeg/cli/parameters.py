@@ -1,7 +1,6 @@
-"""Types for arguments such as durations, prefixes and names. They are checked before the daemon is asked.
+"""Defines the click parameter types and options that commands share, with tab completion of names from the daemon.
 
-Most of them are plain functions, which click accepts as types. Each takes the typed text and raises
-`click.BadParameter`.
+Some types are plain functions, which click accepts: each takes the typed text, and raises `click.BadParameter`.
 """
 
 from __future__ import annotations
@@ -31,12 +30,12 @@ FILE = click.Path(path_type=Path)
 _COMPLETION_TIMEOUT_SECONDS = 1.0
 _MAX_COMPLETIONS = 200
 _MIN_ID_TYPED = 4
-"""During completion, a shorter word does not count as the beginning of a mesh's id."""
+"""During completion, a shorter word is not treated as the prefix of a mesh id."""
 _TYPED = click.core.ParameterSource.COMMANDLINE
 
 
 def config_option(command: _F) -> _F:
-    """Gives a command the option --config, as its argument `config_file`."""
+    """Add the option --config to a command, as its argument `config_file`."""
     text = "The configuration file. Default: the one that smeg-node reads."
     return click.option("--config", "config_file", type=FILE, metavar="FILE", help=text)(command)
 
@@ -57,8 +56,8 @@ def one_of(words: Sequence[str]) -> click.Choice[str]:
 
 
 class Duration(click.types.IntParamType):
-    """A duration such as `90s`, `10m`, `1h30m` or `7d`, as whole seconds. It is at least a second, unless it
-    `may_be_zero`. The daemon would refuse more than `longest_seconds`, but cannot know what was typed."""
+    """A duration such as `90s`, `1h30m` or `7d`, converted to whole seconds. The daemon checks the upper limit too, but
+    only here can the error quote what the user typed."""
 
     name = "duration"
 
@@ -87,8 +86,7 @@ def name(text: str) -> str:
 
 
 class KnownName(click.types.StringParamType):
-    """The name of an object that the daemon knows. To complete it, a shell asks the daemon, and waits for at most a
-    second."""
+    """The name of a mesh, member or the like. Any text is accepted; `list_names` supplies the tab completions."""
 
     name = "text"
 
@@ -98,7 +96,7 @@ class KnownName(click.types.StringParamType):
     def shell_complete(
         self, ctx: click.Context, param: click.Parameter, incomplete: str
     ) -> list[click.shell_completion.CompletionItem]:
-        # Only a shell that completes a word needs this module.
+        # Imported late: only tab completion needs it.
         from click.shell_completion import CompletionItem
 
         try:
@@ -106,12 +104,12 @@ class KnownName(click.types.StringParamType):
         except SmegError:
             return []
         # A shell would split a name with spaces into several words, and could misinterpret special characters.
-        plain = (name for name in dict.fromkeys(names) if re.fullmatch(r"[\w.-]+", name))
-        return [CompletionItem(name) for name in plain if name.startswith(incomplete)][:_MAX_COMPLETIONS]
+        shell_safe = (name for name in dict.fromkeys(names) if re.fullmatch(r"[\w.-]+", name))
+        return [CompletionItem(name) for name in shell_safe if name.startswith(incomplete)][:_MAX_COMPLETIONS]
 
 
 def _mesh_names(context: click.Context) -> list[str]:
-    return [row["name"] for row in _ask_briefly(context, LIST_MESHES({}))["meshes"]]
+    return [row["name"] for row in _ask_for_completion(context, LIST_MESHES({}))["meshes"]]
 
 
 def _chosen_meshes(context: click.Context) -> list[str]:
@@ -119,34 +117,34 @@ def _chosen_meshes(context: click.Context) -> list[str]:
 
 
 def _member_lists(context: click.Context) -> list[MemberList]:
-    return [_ask_briefly(context, MEMBERS({"mesh": mesh})) for mesh in _chosen_meshes(context)]
+    return [_ask_for_completion(context, MEMBERS({"mesh": mesh})) for mesh in _chosen_meshes(context)]
 
 
 def _member_names(context: click.Context) -> list[str]:
-    return [row["name"] for listed in _member_lists(context) for row in listed["members"]]
+    return [row["name"] for response in _member_lists(context) for row in response["members"]]
 
 
 def _device_names(context: click.Context) -> list[str]:
-    return [row["name"] for listed in _member_lists(context) for row in listed.get("statics", ())]
+    return [row["name"] for response in _member_lists(context) for row in response.get("statics", ())]
 
 
 def _token_ids(context: click.Context) -> list[str]:
-    # Only completion needs this module here.
+    # Imported late: only tab completion needs it.
     from smeg.steps.inviting import tokens_of
 
-    ask = partial(_ask_briefly, context)
-    return [row["id"] for mesh in _chosen_meshes(context) for row in tokens_of(ask, mesh, False)["tokens"]]
+    ask = partial(_ask_for_completion, context)
+    return [row["id"] for mesh in _chosen_meshes(context) for row in tokens_of(ask, mesh, everything=False)["tokens"]]
 
 
 def _known_meshes(context: click.Context) -> list[MeshRow]:
-    """Empty if the daemon does not answer."""
+    """This node's meshes; empty if the daemon does not respond."""
     try:
-        return _ask_briefly(context, LIST_MESHES({}))["meshes"]
+        return _ask_for_completion(context, LIST_MESHES({}))["meshes"]
     except SmegError:
         return []
 
 
-def _ask_briefly(context: click.Context, call: Call[R]) -> R:
+def _ask_for_completion(context: click.Context, call: Call[R]) -> R:
     return (context.find_object(CliSettings) or CliSettings()).ask(call, _COMPLETION_TIMEOUT_SECONDS)
 
 
@@ -167,9 +165,9 @@ class FileOrText(click.types.StringParamType):
 
 
 class MeshArgument(click.Argument):
-    """A first argument, usually MESH, that can be left out although required arguments follow it.
+    """An optional first argument, usually MESH, that precedes required arguments.
 
-    click assigns words to arguments from left to right. If one word is missing, this moves each to the next argument.
+    click assigns words to arguments from left to right. If one word is missing, this shifts all values to the right.
     """
 
     def handle_parse_result(
@@ -177,16 +175,16 @@ class MeshArgument(click.Argument):
     ) -> tuple[Any, list[str]]:
         names = [str(each.name) for each in _arguments(ctx)]
         values = [opts.get(name) for name in names]
-        if not isinstance(values[-1], str) and self._is_left_out(ctx, values[:-1]):
-            # click passes the same dictionary to all parameters.
+        if not isinstance(values[-1], str) and self._is_omitted(ctx, values[:-1]):
+            # Mutate `opts` in place: click passes the same dictionary to the later arguments.
             cast("dict[str, Any]", opts).update(zip(names, [values[-1], *values[:-1]], strict=True))
         return super().handle_parse_result(ctx, opts, args)
 
-    def _is_left_out(self, ctx: click.Context, values: Sequence[object]) -> bool:
-        """`values` are those of all arguments but the last, which has none."""
+    def _is_omitted(self, ctx: click.Context, values: Sequence[object]) -> bool:
+        """Whether this argument was omitted, given the `values` of all arguments but the last, which got no word."""
         if not ctx.resilient_parsing:
             return _arguments(ctx)[-1].required and all(isinstance(each, str) for each in values)
-        # During completion, the last words are still missing. So only the first word itself can tell.
+        # During completion the word count says nothing, so check whether the first word names a mesh.
         if self.type is not MESH or not values or not isinstance(word := values[0], str):
             return False
         return not any(
@@ -195,7 +193,7 @@ class MeshArgument(click.Argument):
         )
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[click.shell_completion.CompletionItem]:
-        """Where MESH is or can be left out, this completes the next argument instead."""
+        """If MESH was omitted, or this node has only one mesh, complete the next argument instead."""
         later = _arguments(ctx)[1:] if self.type is MESH else []
         missing = [each for each in later if ctx.get_parameter_source(str(each.name)) is not _TYPED]
         if len(missing) < len(later):
@@ -210,7 +208,7 @@ def _arguments(context: click.Context) -> list[click.Argument]:
 
 
 def mesh_argument(command: _F) -> _F:
-    """Gives a command the argument `mesh`: the typed name, or the only mesh of this node."""
+    """Add the optional argument MESH to a command. It defaults to this node's only mesh."""
 
     @wraps(command)
     def with_mesh(*args: Any, mesh: str | None, **kwargs: Any) -> Any:
@@ -234,9 +232,8 @@ def only_mesh(settings: DaemonClient) -> str:
         )
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
     if reason := eviction_message(settings):
-        raise LocalError(
-            "unknown-mesh", f"this node is not in a mesh: {reason}", "ask an admin for a code to join again"
-        )
+        hint = "ask an admin for a code to join again"
+        raise LocalError("unknown-mesh", f"this node is not in a mesh: {reason}", hint)
     hint = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
     raise LocalError("unknown-mesh", "this node is not in a mesh", hint)
 

@@ -1,8 +1,7 @@
-"""The common part of all commands: shared options, exit status and errors.
+"""Provides what all smeg-cli commands share: the global options, error reporting and exit statuses.
 
-The exit status is 0 for success, 1 for failure and 2 for wrong usage. A command never ends with a traceback. Errors go
-to standard error as text and, with --json, to standard output as an object. If a token was typed by mistake, no message
-repeats it.
+No command exits with a traceback. Errors go to standard error as text and, with --json, to standard output as an
+object. Join tokens are redacted from messages, in case one was passed as an argument by mistake.
 """
 
 from __future__ import annotations
@@ -26,6 +25,7 @@ from smeg.cli.parameters import one_of
 from smeg.cli.sections import SectionedGroup
 from smeg.cli.settings import FORMATS, MACHINE_FORMATS, CliSettings, write_json, write_yaml
 from smeg.cli.suggestions import advice_for
+from smeg.commands.values import ProblemRow
 from smeg.edges.system.argument_types import seconds
 from smeg.edges.system.standard_streams import drop_unwritten, is_output_error, open_closed_streams
 from smeg.errors import Problem, SmegError
@@ -35,11 +35,11 @@ from smeg.steps.redaction import problem_fields, without_token
 FAILED = 1
 USAGE = 2
 UNHEALTHY = 3
-"""The command worked, and has found a problem."""
+"""The command ran, and found a problem."""
 INTERRUPTED = 130
 _COLOURS = {"error": "red", "hint": "cyan", "done": "green"}
 _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
-"""The hint for errors of the daemon that have none."""
+"""The hint for daemon errors that carry none."""
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -51,8 +51,7 @@ def _store_option(context: click.Context, parameter: click.Parameter, value: obj
 
 
 def shared_options(command: _F, formats: Sequence[str] = FORMATS) -> _F:
-    """Gives a command the options --socket, --json, --format and --timeout. Their values are in the context's
-    `CliSettings`."""
+    """Add --socket, --json, --format and --timeout to a command. Their values go to the context's `CliSettings`."""
     for option in (
         click.option("--timeout", type=seconds, metavar="TIME", expose_value=False,
                      callback=_store_option, help="How long to wait for smeg-node, such as 30s."),
@@ -67,12 +66,12 @@ def shared_options(command: _F, formats: Sequence[str] = FORMATS) -> _F:
 
 
 def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS) -> Callable[..., Any]:
-    """Gives a command the `shared_options`, and passes their values as its first argument."""
+    """Add the `shared_options` to a command, and pass their `CliSettings` as its first argument."""
     return shared_options(click.make_pass_decorator(CliSettings, ensure=True)(command), formats)
 
 
 class UsageErrorWithHint(click.UsageError):
-    """A usage error with a better hint than `--help`."""
+    """A usage error with a more specific hint than "see --help"."""
 
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(message)
@@ -80,7 +79,7 @@ class UsageErrorWithHint(click.UsageError):
 
 
 class Program(SectionedGroup):
-    """A group of commands with the exit status and the errors described above."""
+    """The top-level group. It translates legacy syntax, and turns exceptions into messages and exit statuses."""
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -97,12 +96,12 @@ class Program(SectionedGroup):
         standalone_mode: bool = True,
         **extra: Any,
     ) -> Any:
-        # Python's last search for garbage would take a tenth of the time of a short command.
+        # Skip the garbage collection at exit, which takes a tenth of a short command's run time.
         atexit.register(gc.freeze)
         open_closed_streams()
         for stream in (sys.stdout, sys.stderr):
             if isinstance(stream, io.TextIOWrapper):
-                # Characters that the terminal cannot show are replaced by their codes.
+                # Escape the characters that the terminal's encoding lacks, instead of raising.
                 stream.reconfigure(errors="backslashreplace")
         words = list(sys.argv[1:] if args is None else args)
         try:
@@ -130,8 +129,8 @@ def _machine_format(words: Sequence[str]) -> str | None:
 
 
 def _fail(error: Exception, machine_format: str | None) -> NoReturn:
-    problem, status = _problem(error)
-    # After a failed write, another one would also print the rest of the result.
+    problem, status = _classify(error)
+    # If standard output has failed, another write could flush the rest of the buffered result.
     if machine_format is not None and not is_output_error(error):
         write = write_yaml if machine_format == "yaml" else write_json
         with suppress(OSError):
@@ -141,7 +140,7 @@ def _fail(error: Exception, machine_format: str | None) -> NoReturn:
     _exit(status)
 
 
-def _problem(error: Exception) -> tuple[Problem, int]:
+def _classify(error: Exception) -> tuple[Problem, int]:
     """The message and the exit status for an exception."""
     match error:
         case SmegError():
@@ -166,13 +165,18 @@ def _problem(error: Exception) -> tuple[Problem, int]:
 
 
 def report(label: str, text: str) -> None:
-    """Print `label: text` on standard error. `text` may contain any characters."""
+    """Print `label: text` on standard error, with join tokens redacted and control characters escaped."""
     print_labelled(label, without_token(text), _COLOURS.get(label, "cyan"), err=True)
 
 
 def show_done(settings: CliSettings, result: Mapping[str, object], message: str) -> None:
-    """Print the result for a program, or else `done: message`."""
+    """Print `result` in a machine-readable format if one was chosen, and otherwise `done: message`."""
     settings.show(result, lambda _: report("done", message))
+
+
+def report_with_hint(label: str, problem: ProblemRow) -> None:
+    report(label, problem["message"])
+    report("hint", problem["hint"])
 
 
 def report_error(problem: Problem) -> None:

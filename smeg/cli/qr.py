@@ -1,4 +1,4 @@
-"""Draws QR codes on a terminal, to be scanned by a camera."""
+"""Draws QR codes on a terminal with Unicode half blocks."""
 
 import sys
 from itertools import zip_longest
@@ -12,14 +12,14 @@ from smeg.cli.program import report
 
 _MARGIN_MODULES = 4
 _WHITE_ON_BLACK = "\x1b[38;5;231;48;5;16m"
-"""Themes change the first 16 colours of a terminal, but not these."""
+"""From the 256-colour palette, because themes redefine the first 16 colours."""
 _RESET = "\x1b[0m"
 _BLOCKS = ("█▀", "▄ ")
-"""Two modules, one above the other: by whether the upper one is dark, and then the lower one."""
+"""One character shows two QR modules (pixels). Indexed by whether the upper one is dark, then the lower one."""
 
 
 def print_qr_code(text: str) -> None:
-    """Print the code, dark on light on any background. Without colours, that takes a dark terminal."""
+    """Print `text` as a dark-on-light QR code. Without colour support, this assumes a dark terminal background."""
     code, window = segno.make(text, error="l", micro=False), get_terminal_size()
     margin = min(_MARGIN_MODULES, max(1, (window.columns - len(code.matrix)) // 2))
     rows = [list(row) for row in code.matrix_iter(border=margin)]

@@ -1,4 +1,4 @@
-"""Lists the commands in the help of a group under headings, and suggests commands for a mistyped one."""
+"""Provides a click group whose help lists the commands under headings, and which suggests commands for a typo."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ import click
 
 
 class SectionedGroup(click.Group):
-    """A group whose help has headings, and does not shorten the summaries of commands as click would."""
+    """Unlike click's own help, this one does not truncate the summaries of commands."""
 
     sections: ClassVar[Mapping[str, tuple[str, ...]]] = {}
-    """The names of all commands by heading. If this is empty, there is only one heading."""
+    """The command names by heading. If empty, all commands are listed under "Commands"."""
 
     def summary(self, ctx: click.Context, name: str) -> str:
         return first_sentence(self.commands[name])
 
     def similar_commands(self, ctx: click.Context, word: str) -> list[str]:
-        """The commands to suggest for a word that is not a command."""
-        # Only a mistyped command needs it.
+        """The commands to suggest for an unknown command name."""
+        # Imported late: only a mistyped command needs it.
         from difflib import get_close_matches
 
         return get_close_matches(word, self.list_commands(ctx))
@@ -49,7 +49,6 @@ def refuse_command(ctx: click.Context, typed: str, similar: Sequence[str]) -> No
 
 
 def first_sentence(command: click.Command) -> str:
-    """The first sentence of a command's help."""
     text = " ".join(inspect.cleandoc(command.help or "").partition("\n\n")[0].split())
     return re.split(r"(?<=\.)\s", text, maxsplit=1)[0]
 

@@ -1,4 +1,4 @@
-"""The values of the options that all commands share, and what they control: the request and the output format."""
+"""Holds the global options of smeg-cli, and applies them when it sends a request or prints a result."""
 
 from __future__ import annotations
 
@@ -14,15 +14,14 @@ from smeg.commands.declaration import Call, R
 
 TABLE = "table"
 MACHINE_FORMATS = ("json", "yaml")
-"""The output formats for programs."""
 FORMATS = (TABLE, *MACHINE_FORMATS)
 DAEMON_ABSENT = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
-"""The codes of errors which mean that the daemon does not run, or is still starting."""
+"""The error codes which mean that the daemon is not running, or is still starting."""
 _DEFAULT_TIMEOUT_SECONDS = 10.0
 
 
 class DaemonClient(Protocol):
-    """`CliSettings`, or another way to the daemon."""
+    """Anything that can send a command to the daemon, such as `CliSettings`."""
 
     def ask(self, call: Call[R], /) -> R: ...
 
@@ -44,7 +43,7 @@ class CliSettings:
 
     @property
     def machine_format(self) -> str | None:
-        """`json` or `yaml` if the output is for a program, None if it is for a person."""
+        """`json` or `yaml` if machine-readable output was requested, otherwise None."""
         if self.json:
             return "json"
         return self.format if self.format in MACHINE_FORMATS else None
@@ -56,26 +55,25 @@ class CliSettings:
         return self.socket or default_socket()
 
     def ask(self, call: Call[R], /, timeout: float = _DEFAULT_TIMEOUT_SECONDS) -> R:
-        """Send a command to the daemon, and return its answer. Waits for --timeout, or else `timeout` seconds or the
-        command's own time. Raises `SmegError`."""
-        # Help needs no ZeroMQ, which is slow to import.
+        """Send a command to the daemon, and return its response. Without --timeout, waits for `timeout` seconds or the
+        command's own timeout, whichever is longer. Raises `SmegError`."""
+        # Imported late: ZeroMQ is slow to import, and `--help` does not need it.
         from smeg.edges.serving.control_client import send
 
         return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
 
     def show(self, result: R, view: Callable[[R], None]) -> None:
-        """Print a result: unchanged with --json or --format, and otherwise with `view`."""
+        """Print a result as JSON or YAML if one of them was requested, and otherwise by calling `view`."""
         if self.machine_format is None:
             view(result)
         else:
             self.write(result)
 
     def show_text(self, field: str, text: str) -> None:
-        """Print a text unchanged, or for a program as an object with this one field."""
+        """Print `text` verbatim or, in a machine-readable format, as the object `{field: text}`."""
         self.show({field: text}, lambda _: click.echo(text, nl=False))
 
     def write(self, content: object) -> None:
-        """Print a value as JSON or YAML, depending on the options."""
         if self.machine_format == "yaml":
             write_yaml(content)
         else:
@@ -87,7 +85,7 @@ def write_json(content: object) -> None:
 
 
 def write_yaml(content: object) -> None:
-    # Few calls need YAML, and loading it would add a tenth to the time of all others.
+    # Imported late: it would add a tenth to the run time of every command.
     import yaml
 
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)

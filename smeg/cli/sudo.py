@@ -1,7 +1,7 @@
-"""Adds `sudo` to the commands in messages if this user needs it.
+"""Prefixes the shell commands in messages with `sudo` if the current user needs it.
 
-A message marks each of its commands with backticks, and its other words are never changed. A command needs root if its
-program is listed here, or if the message writes it with `sudo`.
+Messages mark commands with backticks, and other text is never changed. A command needs root if its executable is listed
+here, or if the message already writes it with `sudo`.
 """
 
 from __future__ import annotations
@@ -11,16 +11,16 @@ import re
 
 _IN_BACKTICKS = re.compile(r"`([^`\n]+)`")
 _PERMISSIONS_HINT = re.compile(r"ch(mod|own) ([0-9]+|go-w|root) .+")
-"""The hint for wrong permissions of a file is a command without backticks, because scripts may run it as it is."""
+"""The hint for wrong file permissions is a bare command without backticks, because scripts may execute it verbatim."""
 _SHELL_OPERATOR = re.compile(r"( && | \|\|? )")
 _NEED_ROOT = {
     "apt", "chmod", "chown", "date", "firewall-cmd", "install", "ip", "ip6tables", "ip6tables-legacy", "iptables",
     "iptables-legacy", "journalctl", "mkdir", "modprobe", "mv", "nft", "rm", "ss", "sysctl", "systemctl",
     "timedatectl", "ufw",
 }  # fmt: skip
-"""Programs that need root privileges for what the messages of smegmesh propose."""
+"""Executables that need root for what smegmesh's messages propose."""
 _ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli down", "smeg-cli service")
-"""Commands that only root can run. Other commands of smeg-cli get `sudo` if the running one had it."""
+"""These always need root. Other smeg-cli commands get `sudo` only if the current one was run with it."""
 
 
 def with_sudo(command: str) -> str:
@@ -31,7 +31,7 @@ def with_sudo(command: str) -> str:
 
 
 def with_sudo_in_text(text: str) -> str:
-    """A message with its commands as this user has to type them."""
+    """Apply `with_sudo` to every command in a message."""
     if _PERMISSIONS_HINT.fullmatch(text):
         return with_sudo(text)
     return _IN_BACKTICKS.sub(lambda found: f"`{with_sudo(found[1])}`", text)
@@ -45,7 +45,7 @@ def _needs_sudo(command: str) -> bool:
         return False
     program, _, arguments = command.partition(" ")
     if not arguments:
-        # A single word is the name of a program, a key or a member.
+        # A single word in backticks is a name, such as a configuration key, and not a command.
         return False
     ran_with_sudo = program == "smeg-cli" and by_sudo and is_root
     return ran_with_sudo or program in {"sudo", *_NEED_ROOT} or command.startswith(_ROOT_ONLY_COMMANDS)

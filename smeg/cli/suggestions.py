@@ -1,6 +1,6 @@
-"""Words that people try, often from Tailscale, Headscale, NetBird, Nebula or wg, and what to use instead.
+"""Suggests the smeg-cli equivalent of commands and options from Tailscale, Headscale, NetBird, Nebula and wg.
 
-A command is only suggested, and never run: `logout` may mean a pause, or leaving the mesh for good.
+The equivalent is never run, because the input can be ambiguous: `logout` may mean disconnecting or leaving the mesh.
 """
 
 from __future__ import annotations
@@ -66,8 +66,8 @@ SUGGESTIONS: Mapping[str, str] = {
     "service remove": "uninstall, service uninstall",
     "manual": "man, docs",
 }
-"""For each command, the words that may mean it: one word, a word with the next word or with an option, or an option of
-`up` and `set`."""
+"""Maps a command to the inputs that may mean it: a command, a command with a subcommand or option, or a bare option of
+`up` or `set`."""
 EXPLANATIONS: Mapping[str, str] = {
     "Shared subnets are accepted automatically. `smeg-cli shares` lists them": "--accept-routes",
     "DNS names work after `smeg-cli up`. `smeg-cli manual dns` explains how to turn them off": (
@@ -83,19 +83,19 @@ EXPLANATIONS: Mapping[str, str] = {
     "Each node creates its own keys. `smeg-cli show` prints the public key": "genkey, pubkey, genpsk, keygen",
     "Only machines that an admin has invited can join. `smeg-cli history` lists them": "lock",
 }
-"""For each explanation, the words that it answers, as in `SUGGESTIONS`."""
+"""Maps an explanation to the inputs that have no equivalent, in the notation of `SUGGESTIONS`."""
 
 
 def advice_for(words: Sequence[str]) -> str | None:
-    """The error message for a command line with words from the tables above."""
+    """The error message for a command line that matches one of the tables above, otherwise None."""
     first, *rest = words
     options = [word.partition("=")[0] for word in rest if word.startswith("--")]
     for second in (*rest[:1], *options, ""):
         typed = f"{first} {second}".strip()
         key = second if first in ("up", "set") and second in options else typed
-        if commands := _listing(SUGGESTIONS, key):
+        if commands := _lookup(SUGGESTIONS, key):
             advice = f"Did you mean {' or '.join(f'`smeg-cli {command}`' for command in commands)}?"
-        elif explanations := _listing(EXPLANATIONS, key):
+        elif explanations := _lookup(EXPLANATIONS, key):
             advice = f"{explanations[0]}."
         else:
             continue
@@ -103,5 +103,5 @@ def advice_for(words: Sequence[str]) -> str | None:
     return None
 
 
-def _listing(table: Mapping[str, str], typed: str) -> list[str]:
+def _lookup(table: Mapping[str, str], typed: str) -> list[str]:
     return [meant for meant, tried in table.items() if typed in tried.split(", ")]

@@ -1,8 +1,8 @@
-"""Wraps messages to the width of a terminal. Output to a pipe or a file is never wrapped.
+"""Word-wraps messages to the width of a terminal. Output to a pipe or a file is never wrapped.
 
-Lines break only at spaces, so an address, a path or a token stays whole. A command stays whole too, and can be pasted:
-if it is wider than the terminal, the terminal folds it without adding a line break. A command is text in backticks, an
-indented line, or the rest of a line from a call of smeg-cli.
+Lines break only at spaces, so addresses, paths and tokens stay intact. Shell commands are never broken either, so that
+they can be copied. A command is text in backticks, an indented line, or the rest of a line that starts with `smeg-cli`,
+`sudo`, `chmod` or `chown` (also after a colon).
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from typing import TextIO
 import click
 
 _WORD = re.compile(r"( *)((?:(?:^|(?<=: ))(?:sudo |smeg-cli |ch(?:mod|own) )[^`]*$|`[^`]*`|[^ ])+)")
-"""The spaces before a word, and the word."""
+"""Matches the spaces before a word, and the word. A whole command counts as one word."""
 
 
 def wrapped(text: str, stream: TextIO, lead: str = "") -> str:
-    """`lead` and `text` as they should be written to `stream`. Wrapped lines are aligned with the start of `text`."""
+    """The prefix `lead` and `text`, wrapped for `stream`. Continuation lines are indented by the width of `lead`."""
     width = _width_of(stream)
     return lead + text if width is None else wrap(text, width, lead)
 
 
 def wrap(text: str, width: int, lead: str = "") -> str:
-    """Only the first line of `text` gets `lead`. Both may have colours."""
+    """Only the first line of `text` gets the prefix `lead`. Both may contain ANSI colour codes."""
     first, *others = text.split("\n")
     return "\n".join([_wrap_line(first, width, lead), *(_wrap_line(line, width, "") for line in others)])
 
@@ -35,7 +35,7 @@ def _wrap_line(text: str, width: int, lead: str) -> str:
         return lead + text
     lines, indent = [lead], width_on_terminal(lead)
     for gap, word in _WORD.findall(text):
-        # After the lead, a line break helps only if the word then fits.
+        # Do not break right after the prefix if the word is too long for any line.
         if width_on_terminal(lines[-1] + gap + word) <= width or (not gap and width_on_terminal(word) > width):
             lines[-1] += gap + word
         else:
@@ -45,7 +45,7 @@ def _wrap_line(text: str, width: int, lead: str) -> str:
 
 
 def width_on_terminal(text: str) -> int:
-    """The columns that a text takes on a terminal. Some characters take two, and others none."""
+    """The width of `text` in terminal cells, where some characters take two and others none."""
     text = click.unstyle(text) if "\x1b" in text else text
     if text.isascii():
         return len(text)

@@ -53,8 +53,7 @@ def range_error(value: Value, number: float) -> str:
 
 
 def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]) -> A:
-    """Return the declared arguments, converted to their types. Unknown and null arguments are dropped. Raises
-    `LocalError` (`bad-argument`)."""
+    """Return the converted arguments, without unknown and null ones. Raises `LocalError` (`bad-argument`)."""
     valid: dict[str, object] = {}
     for name, field in fields_of(command.arguments).items():
         value = arguments.get(name)

@@ -111,8 +111,7 @@ ADD_DEVICE = Command(
 
 class RenewDeviceRequest(AddDeviceRequest):
     replaces: NotRequired[str | None]
-    """The public WireGuard key that the device had when its options were read. If the device has another key now, the
-    renewal is refused."""
+    """For compare-and-swap: the renewal is refused unless the device still has this public WireGuard key."""
 
 
 RENEW_DEVICE = Command(
@@ -223,8 +222,7 @@ class FileTemplate(TypedDict):
     """The DNS domain of the mesh, such as `home.smeg`."""
     ipv4_network: str
     networks: list[str]
-    """The networks outside the meshes that are reached through members. If a subnet is mapped, the mapped subnet is
-    listed instead."""
+    """The networks outside the meshes that members route to. A subnet with 1:1 NAT is listed by its mapped subnet."""
     without_range: list[str]
     """The entries of `networks` that are shared IPv4 subnets without a mapped subnet (1:1 NAT)."""
     shared_here: list[str]

@@ -82,7 +82,7 @@ EXIT_USE = Command(
     actor="host", effect="changes",
 )  # fmt: skip
 
-PauseExitRequest = TypedDict("Pausing", {"use": Literal[False], "for": Pause})
+PauseExitRequest = TypedDict("PauseExitRequest", {"use": Literal[False], "for": Pause})
 EXIT_PAUSE = Command(
     "exit", PauseExitRequest, Changed, "Pause the use of the exit node, so that traffic leaves directly.",
     actor="host", effect="makes", selected_by=("for",),

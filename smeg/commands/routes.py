@@ -1,5 +1,4 @@
-"""Declares `routes` (the routing table), `plan` (an interface's desired state) and `why` (a trace of a packet's
-hops)."""
+"""Declares `routes` (the routing table), `plan` (an interface's desired state) and `why` (the hops of a packet)."""
 
 from typing import Annotated, NotRequired, TypedDict
 

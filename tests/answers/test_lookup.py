@@ -62,7 +62,7 @@ def test_a_name_without_an_address_says_why(hosts: list[Host], name: str, reason
     ("name", "line"),
     [
         (None, "is: this machine"),
-        ("wiki", "dns record: wiki.demo.smeg"),
+        ("wiki", "given name: wiki.demo.smeg"),
         ("phone", "device of: host"),
         ("office.lan", "forwarded to: host"),
         ("git.example.org", "no address: git.example.org is a name of demo in a domain that this host has not"),

@@ -12,8 +12,9 @@ from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from smeg.cli.completion import SHELLS
 from smeg.cli.main import main
-from smeg.cli.manual import SHELLS, manual_page
+from smeg.cli.manual import manual_page
 from smeg.cli.sections import subcommands
 from tests.cli.commands import ALL_COMMANDS
 from tests.helpers.canned_daemon import CannedDaemon

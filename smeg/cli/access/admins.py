@@ -1,4 +1,4 @@
-"""`smeg-cli admin`: lists, adds and removes the admins of a mesh."""
+"""Implements `smeg-cli admin`, which lists, adds and removes the admins of a mesh."""
 
 from __future__ import annotations
 
@@ -36,9 +36,8 @@ def _show_admins(result: AdminList) -> None:
     }
     show_rows(result.get("admins", []), columns)
     if result.get("root") is True:
-        report(
-            "hint", "the root key is on this node; `smeg-cli root export FILE` and `root forget` put it in a safe place"
-        )
+        hint = "the root key is on this node; `smeg-cli root export FILE` and `root forget` put it in a safe place"
+        report("hint", hint)
 
 
 def _admin_name(row: AdminRow) -> str:
@@ -64,12 +63,9 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
 @admin.command()
 @mesh_argument
 @click.argument("node", type=NODE)
-@click.option(
-    "--undo",
-    type=Duration(LIFETIME),
-    metavar="TIME",
-    help="Also undo what NODE did in the last TIME, such as 2h, and remove the nodes that it invited.",
-)
+@click.option("--undo", type=Duration(LIFETIME), metavar="TIME",
+              help="Also undo what NODE did in the last TIME, such as 2h, and remove the nodes that it "
+                   "invited.")  # fmt: skip
 @with_settings
 def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> None:
     """Revoke the admin permissions of NODE.
@@ -81,9 +77,7 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
     removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
-    if left_out := result.get("left_out"):
-        report(
-            "warning",
-            f"it had signed more documents than a removal can keep valid, so the {left_out} least important are now "
-            "invalid",
-        )
+    # A removal lists the admin's signed changes that stay valid, and that list has a size limit.
+    if invalidated := result.get("left_out"):
+        reason = "it had signed more documents than a removal can keep valid"
+        report("warning", f"{reason}, so the {invalidated} least important are now invalid")

@@ -1,4 +1,8 @@
-"""`smeg-cli history`: lists the changes of membership and of rights in a mesh, from the daemon or from a file."""
+"""Implements `smeg-cli history`, which shows a mesh's audit log from the daemon, or verifies an exported one.
+
+The log is derived from the signed documents (certificates, removals and settings) that all members replicate. Admins
+periodically sign a list of the entries, so that a missing entry can be detected.
+"""
 
 from __future__ import annotations
 
@@ -48,27 +52,26 @@ def history(settings: CliSettings, mesh: str | None, target: Path | None, source
 
     The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is invalid.
     """
-    more: _FileFields = {}
+    file_fields: _FileFields = {}
     if source is not None:
         if target is not None:
             raise click.UsageError("--verify reads a file, and --export writes one: use one of them")
         result, invalid = verify_history(source, mesh)
-        more["invalid"] = invalid
+        file_fields["invalid"] = invalid
     else:
         mesh = only_mesh(settings) if mesh is None else mesh
         result = settings.ask(HISTORY({"mesh": mesh, "documents": target is not None}))
     if target is not None:
         with new_file(target, PRIVATE) as write:
             write(orjson.dumps({"smegmesh": KIND, "mesh": result.get("mesh"), "documents": result["documents"]}))
-        more["file"] = str(target)
-    shown = {name: value for name, value in result.items() if name != "documents"}
-    settings.show({**shown, **more}, lambda _: _show_history(result, more))
-    return UNHEALTHY if result.get("missing") or more.get("invalid") else 0
+        file_fields["file"] = str(target)
+    without_documents = {name: value for name, value in result.items() if name != "documents"}
+    settings.show({**without_documents, **file_fields}, lambda _: _show_history(result, file_fields))
+    return UNHEALTHY if result.get("missing") or file_fields.get("invalid") else 0
 
 
 def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
-    """The history in a file, and the number of invalid documents. All signatures are verified up to the root key of the
-    mesh. Raises `LocalError`."""
+    """Verify a file's signatures up to the root key. Returns its history and the number of invalid documents."""
     try:
         content = orjson.loads(source.read_bytes())
         if content["smegmesh"] != KIND:
@@ -81,14 +84,14 @@ def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
     if mesh is not None and not mesh_id.startswith(mesh):
         raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
     store = DocumentStore(mesh_id, Verifier())
-    wall = int(time.time())
-    # A document waits if it came before the certificate of its signer, so those get a second pass.
-    waiting = store.accept_documents(documents, wall).waiting
-    invalid = len(store.accept_documents(waiting, wall).waiting) + sum(store.refused.values())
+    now = int(time.time())
+    # A document that precedes its signer's certificate is deferred, so verify those in a second pass.
+    deferred = store.accept_documents(documents, now).waiting
+    invalid = len(store.accept_documents(deferred, now).waiting) + sum(store.refused.values())
     return history_as_json(store), invalid
 
 
-def _show_history(result: History, more: _FileFields) -> None:
+def _show_history(result: History, file_fields: _FileFields) -> None:
     columns: dict[str, Cell[HistoryRow]] = {
         "WHEN": lambda row: local_time(row["at"]),
         "WHAT": "what",
@@ -97,8 +100,8 @@ def _show_history(result: History, more: _FileFields) -> None:
         "DETAIL": "detail",
     }
     show_rows(result["entries"], columns)
-    if more.get("invalid"):
-        report("problem", f"{more['invalid']} documents are not valid, or do not belong to the mesh")
+    if file_fields.get("invalid"):
+        report("problem", f"{file_fields['invalid']} documents are not valid, or do not belong to the mesh")
     if result["missing"]:
         report("problem", f"{result['missing']} entries that an admin has listed are missing")
     elif result["listed"]:
@@ -106,7 +109,7 @@ def _show_history(result: History, more: _FileFields) -> None:
     else:
         reason = "no admin has listed the entries yet, so completeness cannot be checked"
         report("hint", f"{reason}; admins list new ones every ten minutes")
-    if "file" in more:
-        report("done", f"the signed documents are in {more['file']}")
-    if "invalid" in more:
+    if "file" in file_fields:
+        report("done", f"the signed documents are in {file_fields['file']}")
+    if "invalid" in file_fields:
         report("mesh", f"{result['mesh']}; compare this id with `smeg-cli list-meshes --json` on a member")

@@ -1,4 +1,4 @@
-"""`smeg-cli grant` and `revoke`: changes the rights of a member while it stays in the mesh."""
+"""Implements `smeg-cli grant` and `revoke`, which change the permissions and ACL tags of a member."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from smeg.cli.output import name_and_id
 from smeg.cli.parameters import NODE, mesh_argument
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.admins import GRANT, NodePermissions
+from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import RoleName
 
 
@@ -40,18 +40,15 @@ def grant(
     if not (prefixes or exit_ or role or tags):
         raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
     node = confirm_id_prefix(settings, mesh, node, "Grant this to {}", devices=True)
-    result = settings.ask(
-        GRANT({"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role, "tags": list(tags)})
-    )
-    settings.show(result, lambda _: _show_rights(result, bool(tags), bool(prefixes), exit_, bool(role)))
+    request = GrantRequest(mesh=mesh, node=node, prefixes=list(prefixes), exit=exit_, role=role, tags=list(tags))
+    settings.show(settings.ask(GRANT(request)), lambda result: _show_permissions(request, result))
 
 
 @click.command()
 @mesh_argument
 @click.argument("node", type=NODE)
-@click.option(
-    "--prefix", "prefixes", type=prefix, multiple=True, help="A subnet that NODE may no longer share or advertise."
-)
+@click.option("--prefix", "prefixes", type=prefix, multiple=True,
+              help="A subnet that NODE may no longer share or advertise.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit node.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="A tag to remove; this applies at once.")
 @with_settings
@@ -66,30 +63,24 @@ def revoke(
     if not (prefixes or exit_ or tags):
         raise click.UsageError("say what to revoke: --prefix, --exit or --tag")
     node = confirm_id_prefix(settings, mesh, node, "Revoke this from {}", devices=True)
-    result = settings.ask(
-        GRANT(
-            {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True, "tags": list(tags)}
-        )
-    )
-    settings.show(result, lambda _: _show_rights(result, bool(tags), bool(prefixes), exit_, False))
+    request = GrantRequest(mesh=mesh, node=node, prefixes=list(prefixes), exit=exit_, revoke=True, tags=list(tags))
+    settings.show(settings.ask(GRANT(request)), lambda result: _show_permissions(request, result))
 
 
-def _show_rights(
-    result: NodePermissions, with_tags: bool, with_prefixes: bool, with_exit: bool, with_role: bool
-) -> None:
-    """Report the present state of those rights that the command was about."""
-    found = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
-    if with_tags and "tags" in result:
-        report("done", f"the tags of {found}: {', '.join(result['tags']) or 'none'}")
+def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:
+    """Report the new state of those permissions that the request was about."""
+    member = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
+    if request.get("tags") and "tags" in result:
+        report("done", f"the tags of {member}: {', '.join(result['tags']) or 'none'}")
     if result.get("device"):
         return
     may = "may" if result.get("already") else "may now"
-    if with_prefixes:
-        named = [str(prefix) for prefix in result.get("prefixes") or ()]
-        # `::/0` stands for any prefix. The right to be an exit is separate: `exit`.
-        subnets = "any subnet" if "::/0" in named else ", ".join(named)
-        report("done", f"{found} {may} share {subnets}" if subnets else f"{found} may not share any subnet")
-    if with_exit:
-        report("done", f"{found} {may if result.get('exit') is True else 'may not'} be an exit node")
-    if with_role:
-        report("done", f"{found} {may} be {'a peer' if result.get('role') == 'peer' else 'only a client'}")
+    if request.get("prefixes"):
+        prefixes = [str(prefix) for prefix in result.get("prefixes") or ()]
+        # `::/0` means any subnet. It does not include the permission to be an exit node.
+        subnets = "any subnet" if "::/0" in prefixes else ", ".join(prefixes)
+        report("done", f"{member} {may} share {subnets}" if subnets else f"{member} may not share any subnet")
+    if request.get("exit"):
+        report("done", f"{member} {may if result.get('exit') is True else 'may not'} be an exit node")
+    if request.get("role"):
+        report("done", f"{member} {may} be {'a peer' if result.get('role') == 'peer' else 'only a client'}")

@@ -1,7 +1,6 @@
-"""`smeg-cli root`: moves the root key of a mesh, which appoints admins, between this node and an encrypted file.
+"""Implements `smeg-cli root`, which moves a mesh's root key (its CA key) between this node and an encrypted file.
 
-The control socket has no command that returns the root key. `root export` takes it from a backup, which only the
-daemon's user can read.
+No control command returns the key. `root export` extracts it from a backup, which only the daemon's user can read.
 """
 
 from __future__ import annotations
@@ -13,13 +12,7 @@ from pathlib import Path
 import click
 import orjson
 
-from smeg.cli.daemon.backups import (
-    decrypt_with_passphrase,
-    passphrase_option,
-    read_encrypted,
-    read_passphrase,
-    state_archive,
-)
+from smeg.cli.daemon import backups
 from smeg.cli.parameters import FILE, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -38,7 +31,7 @@ def root() -> None:
 @root.command("export")
 @mesh_argument
 @click.argument("file", type=FILE)
-@passphrase_option
+@backups.passphrase_option
 @with_settings
 def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: str | None) -> None:
     """Save the root key of MESH in an encrypted file.
@@ -50,8 +43,8 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
         if admins.get("root") is not True:
             hint = "run this on the machine that created the mesh"
             raise LocalError("no-root-key", f"the root key of {mesh} is not on this node", hint)
-        secret = read_passphrase(passphrase_file, confirm=True)
-        with state_archive(settings, None) as (archive, _):
+        secret = backups.read_passphrase(passphrase_file, confirm=True)
+        with backups.state_archive(settings, None) as (archive, _):
             key = _root_key_in(archive, str(admins.get("mesh")))
         write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), secret))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))
@@ -85,18 +78,18 @@ def forget(settings: CliSettings, mesh: str) -> None:
 
 @root.command()
 @click.argument("file", type=FILE)
-@passphrase_option
+@backups.passphrase_option
 @with_settings
 def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     """Import the root key from FILE.
 
     The node must be in the mesh. When you are done, run `smeg-cli root forget`.
     """
-    sealed = read_encrypted(file, "root export")
-    mesh, key = _parse_root_file(decrypt_with_passphrase(sealed, passphrase_file), file)
+    ciphertext = backups.read_encrypted(file, "root export")
+    mesh, key = _parse_root_file(backups.decrypt_with_passphrase(ciphertext, passphrase_file), file)
     result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))
-    settings.show(result, lambda _: _show_used(str(result.get("mesh"))))
+    settings.show(result, lambda _: _show_imported(str(result.get("mesh"))))
 
 
 def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:
@@ -109,6 +102,6 @@ def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:
     raise LocalError("wrong-root", f"there is no root key in {file}", "give a file from `smeg-cli root export`")
 
 
-def _show_used(mesh: str) -> None:
+def _show_imported(mesh: str) -> None:
     report("done", f"the root key of {mesh} is on this node")
     report("next", f"when you are done: `smeg-cli root forget {mesh}`")

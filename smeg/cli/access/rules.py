@@ -1,6 +1,7 @@
-"""`smeg-cli rules`: shows, checks and changes the rules that say who may reach whom in a mesh.
+"""Implements `smeg-cli rules`, which shows, checks and changes the access rules (ACL) of a mesh.
 
-The daemon parses the text of the rules, and computes what it would change. `smeg/rules/__init__.py` lists its steps.
+The daemon parses the rules and computes their effect. A "trial" is a commit-confirmed change, which is rolled back
+unless it is confirmed in time. "Lost" rules were overridden by another admin's concurrent change.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import click
 from smeg.cli import output
 from smeg.cli.access.rules_preview import check_rules, offer_rollback, show_changes, warn_of_lockout
 from smeg.cli.access.rules_wait import await_rules_loaded
-from smeg.cli.output import Cell, print_labelled, sanitise, show_rows
+from smeg.cli.output import print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -31,7 +32,6 @@ from smeg.commands.rules import (
     AppliedRules,
     ApplyRulesRequest,
     CheckedRules,
-    EnforcingMember,
     LostRules,
     RulesInForce,
 )
@@ -59,12 +59,9 @@ allow:
 NO_RULES = "the mesh has no rules; all traffic is allowed"
 
 _trial_option = click.option(
-    "--confirm",
-    "trial",
-    type=Duration(LONGEST_TRIAL_SECONDS),
-    metavar="TIME",
+    "--confirm", "trial", type=Duration(LONGEST_TRIAL_SECONDS), metavar="TIME",
     help="Roll back after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
-)
+)  # fmt: skip
 
 
 @click.group()
@@ -88,7 +85,7 @@ def rules() -> None:
 def check(settings: CliSettings, mesh: str, file: str) -> int:
     """Validate the rules in FILE, without applying them."""
     result = check_rules(settings, mesh, _read_rules(file))
-    settings.show(result, lambda _: _show_mistakes(file, result))
+    settings.show(result, lambda _: _show_diagnostics(file, result))
     if result["mistakes"]:
         return UNHEALTHY
     warn_of_lockout(result)
@@ -125,40 +122,44 @@ def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replac
     `smeg-cli rules --help` has an example of FILE. The command first shows who loses and gains access, and names the
     members that cannot enforce rules. The exit status is 3 if FILE has errors, or if this host cannot load the rules.
     """
-    status = _apply(settings, file, {"mesh": mesh, "text": _read_rules(file), "replace": replace, "trial": trial}, yes)
+    status = _try_apply(
+        settings, file, {"mesh": mesh, "text": _read_rules(file), "replace": replace, "trial": trial}, yes
+    )
     return UNHEALTHY if status is None else status
 
 
-def _apply(settings: CliSettings, name: str, arguments: ApplyRulesRequest, yes: bool) -> int | None:
-    """Returns the exit status, or None if the text has mistakes. `name` is the name of its file."""
+def _try_apply(settings: CliSettings, name: str, arguments: ApplyRulesRequest, yes: bool) -> int | None:
+    """Validate, preview and apply the rules from the file `name`. Returns the exit status, or None if the text has
+    errors, so that `edit` can reopen the editor."""
     mesh = arguments["mesh"]
     result = check_rules(settings, mesh, arguments["text"])
     if result["mistakes"]:
-        settings.show(result, lambda _: _show_mistakes(name, result))
+        settings.show(result, lambda _: _show_diagnostics(name, result))
         return None
     if settings.machine_format is None:
-        _show_mistakes(name, result)
+        _show_diagnostics(name, result)
         show_changes(result)
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
-    is_asked = not yes and sys.stdin.isatty() and name != "-"
+    is_interactive = not yes and sys.stdin.isatty() and name != "-"
     risks = [f"{each} now means a different machine than in the current rules" for each in result["moved"]]
     if result["blocks_everything"]:
         risks.append("these rules allow nothing")
     if risks and not yes:
-        if not is_asked:
+        if not is_interactive:
             raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
         for risk in risks:
             output.confirm(f"{risk}. Is that intended?", abort=True)
-    if warn_of_lockout(result) and is_asked and sys.stderr.isatty() and not arguments.get("trial"):
+    warn_of_lockout(result)
+    if result.get("ends_connection") and is_interactive and sys.stderr.isatty() and not arguments.get("trial"):
         arguments = {**arguments, "trial": offer_rollback(mesh)}
-    return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), partial(_show_applied, mesh))
+    return _await_and_show(settings, mesh, settings.ask(RULES_APPLY(arguments)), partial(_show_applied, mesh))
 
 
-def _show_when_loaded(
+def _await_and_show(
     settings: CliSettings, mesh: str, result: AppliedRules, show: Callable[[AppliedRules, bool], None]
 ) -> int:
-    """Print the result of a change, and whether this host could load it. `show` gets both. Returns the exit status."""
+    """Wait until this host has loaded the new rules, then call `show(result, is_loaded)`. Returns the exit status."""
     problem = await_rules_loaded(settings.ask, mesh, result["version"])
     if problem is None:
         settings.show(result, lambda _: show(result, True))
@@ -197,24 +198,24 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
 
     Without an editor, write the rules to a file and run `smeg-cli rules apply FILE`.
     """
-    present = settings.ask(RULES({"mesh": mesh}))
+    current = settings.ask(RULES({"mesh": mesh}))
     if not may_be_admin(settings.ask, mesh):
-        raise not_an_admin(settings.ask, present["mesh"])
-    before, version = present.get("text") or _EXAMPLE, present["version"]
+        raise not_an_admin(settings.ask, current["mesh"])
+    before, version = current.get("text") or _EXAMPLE, current["version"]
     descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
     with open(descriptor, "w", encoding="utf-8") as file:
         file.write(before)
     while True:
         click.edit(filename=name)
         text = _read_rules(name)
-        # Saving the same text binds its names to machines that were rebuilt.
-        if text == before and not (present.get("gone") and check_rules(settings, mesh, text)["moved"]):
+        # Unchanged text is still applied if a name in it now belongs to a reinstalled machine, to rebind the name.
+        if text == before and not (current.get("gone") and check_rules(settings, mesh, text)["moved"]):
             os.unlink(name)
             report("done", "nothing was changed")
             return 0
         arguments: ApplyRulesRequest = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
         try:
-            status = _apply(settings, name, arguments, yes=False)
+            status = _try_apply(settings, name, arguments, yes=False)
         except (LocalError, click.Abort):
             report("hint", f"your edits are saved in {name}")
             raise
@@ -240,7 +241,7 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 def undo(settings: CliSettings, mesh: str) -> int:
     """Roll back the rules from `apply --confirm` now."""
     result = settings.ask(RULES_UNDO({"mesh": mesh}))
-    return _show_when_loaded(settings, mesh, result, lambda *_: report("done", "rolled back to the previous rules"))
+    return _await_and_show(settings, mesh, result, lambda *_: report("done", "rolled back to the previous rules"))
 
 
 @rules.command()
@@ -248,8 +249,7 @@ def undo(settings: CliSettings, mesh: str) -> int:
 @with_settings
 def remove(settings: CliSettings, mesh: str) -> None:
     """Remove all rules, which allows all traffic again."""
-    answer = settings.ask(RULES_REMOVE({"mesh": mesh}))
-    show_done(settings, answer, NO_RULES)
+    show_done(settings, settings.ask(RULES_REMOVE({"mesh": mesh})), NO_RULES)
 
 
 @rules.command()
@@ -281,7 +281,7 @@ def _show_text(text: str | None) -> None:
     if text is None:
         report("note", NO_RULES)
     else:
-        # Other programs get the text as it was written, so that `apply` reads the same.
+        # A pipe gets the text verbatim, so that it can be fed back to `apply`.
         click.echo("\n".join(map(sanitise, text.splitlines())) if sys.stdout.isatty() else text.rstrip("\n"))
 
 
@@ -295,8 +295,8 @@ def status(settings: CliSettings, mesh: str) -> int:
     """
     result = settings.ask(RULES({"mesh": mesh}))
     settings.show(result, _show_status)
-    behind = any(row["state"] in ("not yet", "cannot") for row in result["members"])
-    return UNHEALTHY if result["text"] is not None and behind else 0
+    lagging = any(row["state"] in ("not yet", "cannot") for row in result["members"])
+    return UNHEALTHY if result["text"] is not None and lagging else 0
 
 
 def _show_status(result: RulesInForce) -> None:
@@ -306,38 +306,23 @@ def _show_status(result: RulesInForce) -> None:
         return
     rows = result.get("members", [])
     enforcing = sum(row["state"] == "enforced" for row in rows)
-    print_labelled(
-        "done",
-        f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}",
-        "green",
-    )
+    summary = f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}"
+    print_labelled("done", summary, "green")
     if result["trial_until"]:
-        print_labelled(
-            "next",
-            "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to "
-            "roll back",
-            "cyan",
-        )
+        choices = "run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to roll back"
+        print_labelled("next", f"these rules are on trial; {choices}", "cyan")
     _show_conflict(result)
     for name in result["gone"]:
-        print_labelled(
-            "note", f"the rules name {name}, which has left; they do not apply to a new member with this name", "yellow"
-        )
+        note = f"the rules name {name}, which has left; they do not apply to a new member with this name"
+        print_labelled("note", note, "yellow")
     if result["gone"]:
         command = f"smeg-cli rules edit {result['mesh']['name']}"
-        print_labelled(
-            "hint", f"run `{command}` on an admin: remove the name, or save to bind it to a new member", "cyan"
-        )
-    for sentence in result["unproven"]:
-        print_labelled("note", sentence, "yellow")
-    columns: dict[str, Cell[EnforcingMember]] = {
-        "NAME": "name",
-        "STATE": "state",
-        "VERSION": "version",
-        "PROBLEM": "problem",
-    }
-    if behind := [row for row in rows if row["state"] != "enforced"]:
-        show_rows(behind, columns, ("PROBLEM",))
+        hint = f"run `{command}` on an admin: remove the name, or save to bind it to a new member"
+        print_labelled("hint", hint, "cyan")
+    for spoofing_warning in result["unproven"]:
+        print_labelled("note", spoofing_warning, "yellow")
+    if lagging := [row for row in rows if row["state"] != "enforced"]:
+        show_rows(lagging, {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}, ("PROBLEM",))
 
 
 def _show_conflict(result: RulesInForce) -> None:
@@ -346,14 +331,14 @@ def _show_conflict(result: RulesInForce) -> None:
         print_labelled("note", f"{name} signed other rules meanwhile; those rules are not in force; {see}", "yellow")
 
 
-def _show_mistakes(file: str, result: CheckedRules) -> None:
+def _show_diagnostics(file: str, result: CheckedRules) -> None:
     for rows, label, colour in ((result["mistakes"], "problem", "red"), (result["warnings"], "warning", "yellow")):
         for row in rows:
             print_labelled(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
 
 
 def _read_rules(file: str) -> str:
-    """Bytes that are not UTF-8 are replaced. They do no harm in comments, and are reported elsewhere."""
+    """Read a rules file. Invalid UTF-8 is replaced: it is harmless in comments, and the parser reports it elsewhere."""
     try:
         return UNDECODED.sub("\N{REPLACEMENT CHARACTER}", read_text(file))
     except LocalError as error:
@@ -362,6 +347,6 @@ def _read_rules(file: str) -> str:
 
 
 def _show_difference(file: str, result: CheckedRules) -> None:
-    _show_mistakes(file, result)
+    _show_diagnostics(file, result)
     if not result["mistakes"]:
         show_changes(result)

@@ -1,4 +1,4 @@
-"""Shows what new rules would change: who loses and gains what, and whether the user's own ssh login ends."""
+"""Previews new access rules (ACL): who would gain or lose access, and whether the user's own ssh session would end."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckRulesRequest, Ru
 from smeg.edges.system.processes import ssh_login
 
 ROLLBACK_SECONDS = 60
-"""The length of the trial that `rules apply` offers if the rules would end the user's ssh login."""
+"""The automatic rollback that `rules apply` offers if the rules would end the user's ssh session."""
 _MAX_CHANGES = 20
-"""The most losses, and the most gains, that are listed."""
+"""How many losses, and how many gains, are listed."""
 
 
 def check_rules(settings: CliSettings, mesh: str, text: str) -> CheckedRules:
+    """Have the daemon validate the rules, and test them against the user's ssh connection."""
     arguments: CheckRulesRequest = {"mesh": mesh, "text": text}
     if (login := ssh_login()) is not None:
         arguments |= {"client": str(login.client), "server": str(login.server), "port": login.port}
@@ -27,7 +28,7 @@ def check_rules(settings: CliSettings, mesh: str, text: str) -> CheckedRules:
 
 
 def show_changes(result: CheckedRules) -> None:
-    """Sentences on a terminal. In a pipe, each line begins with `lose` or `gain`."""
+    """Print the changes as sentences on a terminal. In a pipe, each line starts with `lose` or `gain`."""
     changes = result["changes"]
     for gained, verb, kind, colour in ((False, "lose", "losses", "red"), (True, "gain", "gains", "green")):
         rows = [row for row in changes if row["gained"] == gained]
@@ -46,26 +47,24 @@ def show_changes(result: CheckedRules) -> None:
 def _sentence(row: RulesChange, verb: str) -> str:
     who = "everybody" if row["from"] == "all" else row["from"]
     where = {"all": "every machine", "internet": "the internet"}.get(row["to"], row["to"])
-    everything, _, kept = row["services"].partition(" but ")
+    everything, _, exceptions = row["services"].partition(" but ")
     if everything != "everything":
         what = f"{row['services']} on {where}"
     else:
-        what = f"access to {where}, except for {kept}" if kept else f"all access to {where}"
+        what = f"access to {where}, except for {exceptions}" if exceptions else f"all access to {where}"
     return f"{who} {verb}{'' if ' and ' in who else 's'} {what}"
 
 
-def warn_of_lockout(result: CheckedRules) -> bool:
-    """Returns whether the rules would end the ssh login that runs this command."""
-    if ends_login := result.get("ends_connection", False):
+def warn_of_lockout(result: CheckedRules) -> None:
+    if result.get("ends_connection"):
         report("warning", "these rules end your ssh session: no rule allows its connection to this machine")
-    return ends_login
 
 
 def offer_rollback(mesh: str) -> int | None:
-    """Asks a user whose ssh login is about to end. Returns the length of the trial, if any. Raises `click.Abort`."""
+    """Offer an automatic rollback. Returns its delay in seconds, or None if the user declines. Raises `click.Abort`."""
     if not click.confirm(f"Roll back after {ROLLBACK_SECONDS} s unless you confirm the rules?", default=True, err=True):
         click.confirm("Apply them permanently, and lose this session?", abort=True, err=True)
         return None
-    # Once the rules apply, no more output arrives.
+    # Print this now: once the rules apply, the session is cut off.
     report("next", f"to keep the rules, log in another way, and run `smeg-cli rules confirm {mesh}` on this machine")
     return ROLLBACK_SECONDS

@@ -1,4 +1,4 @@
-"""Waits until this host has loaded the rules that a command has signed."""
+"""Waits until this host's firewall enforces the access rules (ACL) that a command has just signed."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from smeg.errors import Problem
 from smeg.steps.polling import poll_for
 
 LOAD_TIMEOUT_SECONDS = 20.0
-"""In seconds. In a mesh of thousands, a member reports its table only after some seconds."""
+"""In a mesh of thousands of members, loading the nftables table takes several seconds."""
 STALE_PROBLEM_SECONDS = 2.0
-"""Seconds for which the report of a failure may still be about earlier rules."""
-_CODES = ("rules-open", "rules-closed", "rules-outdated")
-_NOT_YET = Problem(
+"""For this long, a problem in `status` may still be about the previous rules."""
+_LOAD_FAILURE_CODES = ("rules-open", "rules-closed", "rules-outdated")
+_TIMED_OUT = Problem(
     "rules-not-loaded",
     f"this host has not loaded the rules after {LOAD_TIMEOUT_SECONDS:g} s",
     "see `smeg-cli rules status`",
@@ -23,7 +23,7 @@ _NOT_YET = Problem(
 
 
 def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
-    """None as soon as this host enforces a version of the rules, or a later one. Raises `LocalError`."""
+    """Wait until this host enforces `version` or later. Returns None, or why it does not. Raises `LocalError`."""
     began = time.monotonic()
     for _ in poll_for(LOAD_TIMEOUT_SECONDS):
         rules, status = ask(RULES({"mesh": mesh})), ask(STATUS({"mesh": mesh}))
@@ -35,9 +35,9 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
             return None
         if problem is not None and time.monotonic() - began > STALE_PROBLEM_SECONDS:
             return problem
-    return _NOT_YET
+    return _TIMED_OUT
 
 
 def _problem_in(status: Status) -> Problem | None:
-    rows = (row for row in status.get("problems", []) if row["code"] in _CODES)
+    rows = (row for row in status.get("problems", []) if row["code"] in _LOAD_FAILURE_CODES)
     return next((Problem(row["code"], row["message"], row["hint"]) for row in rows), None)

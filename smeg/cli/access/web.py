@@ -1,4 +1,5 @@
-"""`smeg-cli web`: opens the web page to a mesh with one-time links. It sends its requests to `smeg-api`."""
+"""Implements `smeg-cli web`, which creates one-time login links for the web UI, and manages the resulting browser
+sessions (sign-ins). Its requests go to smeg-api over HTTP, and not to the daemon."""
 
 from __future__ import annotations
 
@@ -29,34 +30,34 @@ from smeg.errors import LocalError
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _TIMEOUT_SECONDS = 30.0
-_OPTIONS = "smeg.web"
-"""The key in click's `meta` for `--port` and `--token-file`, which may stand before or after a subcommand."""
+_META_KEY = "smeg.web"
+"""The key in click's `Context.meta` for `--port` and `--token-file`, which may come before or after a subcommand."""
 
 
-def _store(context: click.Context, parameter: click.Parameter, value: object) -> None:
+def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
     if value is not None:
-        context.meta.setdefault(_OPTIONS, {})[parameter.name] = value
+        context.meta.setdefault(_META_KEY, {})[parameter.name] = value
 
 
 def _api_options(command: _F) -> _F:
     for option in (
         click.option("--token-file", type=click.Path(path_type=Path), metavar="FILE", expose_value=False,
-                     callback=_store, help="The file with the API token, if you run smeg-api yourself."),
-        click.option("--port", type=BoundedInt(1, 65535), expose_value=False, callback=_store,
+                     callback=_store_option, help="The file with the API token, if you run smeg-api yourself."),
+        click.option("--port", type=BoundedInt(1, 65535), expose_value=False, callback=_store_option,
                      help="The port of smeg-api, if you run smeg-api yourself."),
     ):  # fmt: skip
         command = option(command)
     return command
 
 
-def _given() -> dict[str, Any]:
-    return dict(click.get_current_context().meta.get(_OPTIONS, {}))
+def _api_overrides() -> dict[str, Any]:
+    return dict(click.get_current_context().meta.get(_META_KEY, {}))
 
 
 def _api(settings: CliSettings) -> ApiClient:
     own_file = state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
-    file = _given().get("token_file", API_TOKEN_FILE if api_service() else own_file)
-    return ApiClient(_given().get("port", API_PORT), file, settings.timeout_or(_TIMEOUT_SECONDS))
+    file = _api_overrides().get("token_file", API_TOKEN_FILE if api_service() else own_file)
+    return ApiClient(_api_overrides().get("port", API_PORT), file, settings.timeout_or(_TIMEOUT_SECONDS))
 
 
 @click.group(invoke_without_command=True, subcommand_metavar="[COMMAND]")
@@ -73,10 +74,11 @@ def web(settings: CliSettings, mesh: str | None) -> None:
         if mesh is not None:
             raise click.UsageError(f"`web {subcommand}` applies to all meshes, and takes no --mesh")
         return
-    # The daemon is asked first, so that no service starts for an unknown mesh, or on a machine that is down.
+    # `converge` is a cheap way to resolve the mesh id. Do that first, so that no service is started for an unknown
+    # mesh, or on a machine that is down.
     mesh = settings.ask(CONVERGE({"mesh": _only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
     has_systemd = api_service() is not None
-    if has_systemd and not _given():
+    if has_systemd and not _api_overrides():
         serve_api(settings)
     try:
         link: WebLink = _api(settings).request("POST", f"/meshes/{mesh}/web-links")
@@ -95,24 +97,20 @@ def _only_mesh(settings: CliSettings) -> str:
         raise click.UsageError(f"{error.message} with --mesh") from None
 
 
-def _show_link(answer: WebLink) -> None:
+def _show_link(response: WebLink) -> None:
     if sys.stdout.isatty():
-        print_qr_code(answer["link"])
-    click.echo(answer["link"])
-    mesh, port = answer["mesh"]["name"], urlsplit(answer["link"]).port or 80
-    report("done", f"open this link on a member or device of {mesh}; it works once, for {answer['seconds'] // 60} min")
-    report(
-        "note",
-        "the web UI is plain HTTP inside the tunnels, so a device's peer or spare peer can hijack that device's "
-        "session",
-    )
-    if answer["closed_for"]:
-        report("warning", f"the access rules block port {port} of this machine for {first_few(answer['closed_for'])}")
+        print_qr_code(response["link"])
+    click.echo(response["link"])
+    mesh, port = response["mesh"]["name"], urlsplit(response["link"]).port or 80
+    minutes = response["seconds"] // 60
+    report("done", f"open this link on a member or device of {mesh}; it works once, for {minutes} min")
+    risk = "a device's peer or spare peer can hijack that device's session"
+    report("note", f"the web UI is plain HTTP inside the tunnels, so {risk}")
+    if response["closed_for"]:
+        report("warning", f"the access rules block port {port} of this machine for {first_few(response['closed_for'])}")
         report("hint", "allow the port with `smeg-cli rules edit`")
-    if answer["unchecked"]:
-        report(
-            "note", f"the access rules may block port {port} for {answer['unchecked']} machines that were not checked"
-        )
+    if unchecked := response["unchecked"]:
+        report("note", f"the access rules may block port {port} for {unchecked} machines that were not checked")
 
 
 @web.command("list")
@@ -142,13 +140,12 @@ def remove(settings: CliSettings, name: str) -> None:
 
     NAME can also be the id of one sign-in, as `web list` shows it.
     """
-    answer: RemovedSignIns = _api(settings).request("DELETE", f"/web/sign-ins/{quote(name, safe='')}")
-    show_done(settings, answer, f"signed out: {_names(answer['ended'])}")
+    response: RemovedSignIns = _api(settings).request("DELETE", f"/web/sign-ins/{quote(name, safe='')}")
+    show_done(settings, response, f"signed out: {_names(response['ended'])}")
     # A smeg-api of release 6 does not send this field.
-    if unchecked := answer.get("unchecked"):
-        report(
-            "warning", f"smeg-node did not say whether these sign-ins belong to the same machine: {_names(unchecked)}"
-        )
+    if unchecked := response.get("unchecked"):
+        names = _names(unchecked)
+        report("warning", f"smeg-node did not say whether these sign-ins belong to the same machine: {names}")
         report("hint", "see `smeg-cli web list`, and remove them by their ids")
 
 
@@ -160,9 +157,9 @@ def off(settings: CliSettings) -> None:
 
     The web UI stays at localhost, and the API token keeps working.
     """
-    answer: EndedSignIns = _api(settings).request("DELETE", "/web")
-    signed_out = f"; signed out: {_names(answer['ended'])}" if answer["ended"] else ""
-    show_done(settings, answer, f"the web UI is not served in any mesh{signed_out}")
+    response: EndedSignIns = _api(settings).request("DELETE", "/web")
+    signed_out = f"; signed out: {_names(response['ended'])}" if response["ended"] else ""
+    show_done(settings, response, f"the web UI is not served in any mesh{signed_out}")
 
 
 def _names(rows: list[SignInRow]) -> str:

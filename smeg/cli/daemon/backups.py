@@ -1,7 +1,6 @@
-"""`smeg-cli backup` and `restore`: save the state folder in one encrypted file, and restore it.
+"""Implements `smeg-cli backup` and `restore`, which save the state folder to one encrypted file and restore it.
 
-If the daemon runs, it makes the copy of its state, so that the copy is consistent. Otherwise the state folder is read
-here.
+A running daemon creates the archive itself, so that it is consistent. Otherwise the state folder is read directly.
 """
 
 from __future__ import annotations
@@ -37,14 +36,12 @@ from smeg.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_ATTEMPTS = 3
-"""How often a passphrase can be typed."""
+"""How often the user is prompted for the passphrase."""
 
 passphrase_option = click.option(
-    "--passphrase-file",
-    "passphrase_file",
-    metavar="FILE",
+    "--passphrase-file", metavar="FILE",
     help="Read the passphrase from FILE, or from standard input (-), instead of asking.",
-)
+)  # fmt: skip
 
 
 @click.command()
@@ -63,7 +60,7 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
         with state_archive(settings, config_file) as (archive, confirm_written):
             write(seal(archive, secret))
             with suppress(LocalError):
-                # The backup is complete even if this fails. Then only the reminder in `status` remains.
+                # If this fails the backup is still complete, but `status` keeps asking for one.
                 confirm_written()
     show_done(settings, {"file": str(file), "changed": True}, f"the backup is in {file}; keep it on another machine")
 
@@ -82,17 +79,19 @@ def restore(
     Stop smeg-node first. Without --replace, its state folder must not contain a mesh. This machine takes over the
     identity in the backup, so the original machine must no longer run smeg-node.
     """
-    sealed = read_encrypted(file, "backup")
+    ciphertext = read_encrypted(file, "backup")
     folder = load_config(config_file).state_dir
-    # If the daemon runs, say so before the passphrase is asked for.
+    # Probe the lock, so that a running daemon is reported before the user types the passphrase.
     as_owner(folder, lambda: _lock(folder).close(), object)
-    archive = decrypt_with_passphrase(sealed, passphrase_file)
-    names, aside = as_owner(folder, lambda: _restore(folder, archive, replace), tuple[tuple[str, ...], str | None])
-    settings.show({"meshes": list(names), "folder": str(folder), "set_aside": aside, "changed": True}, _show_restored)
+    archive = decrypt_with_passphrase(ciphertext, passphrase_file)
+    names, old_state = as_owner(folder, lambda: _restore(folder, archive, replace), tuple[tuple[str, ...], str | None])
+    settings.show(
+        {"meshes": list(names), "folder": str(folder), "set_aside": old_state, "changed": True}, _show_restored
+    )
 
 
 def _restore(folder: Path, archive: bytes, replace: bool) -> tuple[tuple[str, ...], str | None]:
-    """Returns the names of the meshes, and the folder to which the former ones were moved."""
+    """Returns the names of the restored meshes, and the folder to which `replace` has moved the previous state."""
     moved: list[Path] = []
     with closing(_lock(folder)):
         names = restore_archive(folder, archive, (lambda: moved.append(set_aside(folder))) if replace else None)
@@ -123,18 +122,18 @@ def _show_restored(result: Mapping[str, Any]) -> None:
 
 @contextmanager
 def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[tuple[bytes, Callable[[], object]]]:
-    """The state as an archive, and a function to call when the backup has been written."""
+    """Yield the state as a tar archive, and a function that records that the backup was written."""
     try:
         if config_file is not None and settings.socket is None:
-            settings.socket = load_config(config_file).control_socket
-        answer = settings.ask(BACKUP({}))
+            settings = CliSettings(socket=load_config(config_file).control_socket, timeout=settings.timeout)
+        response = settings.ask(BACKUP({}))
     except LocalError as error:
         if error.problem.code not in ("daemon-not-running", "down"):
             raise
     else:
-        # The daemon could name any file of this host, so the file is opened with the daemon's own rights.
-        archive = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(answer["archive"])), bytes)
-        yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": answer.get("meshes", [])}))
+        # A compromised daemon could name any file on this host, so open it with the daemon's own privileges.
+        archive = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(response["archive"])), bytes)
+        yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": response.get("meshes", [])}))
         return
     folder = load_config(config_file).state_dir
     archive, meshes = as_owner(folder, lambda: _archive_without_daemon(folder), tuple[bytes, frozenset[str]])
@@ -159,7 +158,7 @@ def _read_and_remove(archive: Path) -> bytes:
 
 
 def _archive_without_daemon(folder: Path) -> tuple[bytes, frozenset[str]]:
-    """The archive of a state folder that no daemon uses, and the meshes whose keys have had no backup."""
+    """Archive an unused state folder. Also returns the meshes whose keys had no backup until now."""
     if not (folder / "identity.key").exists():
         hint = "give the configuration file of smeg-node with --config, or run this as root"
         raise LocalError("no-state", f"there is no state of smeg-node in {folder}", hint)
@@ -175,25 +174,25 @@ def _mark_backed_up(folder: Path, meshes: frozenset[str]) -> None:
 def read_encrypted(file: Path, command: str) -> bytes:
     """The contents of an encrypted file that `smeg-cli COMMAND` has written. Raises `LocalError`."""
     try:
-        sealed = file.read_bytes()
+        ciphertext = file.read_bytes()
     except OSError as error:
         message = f"cannot read {file}: {error.strerror}"
         raise LocalError("file-failed", message, f"give a file from `smeg-cli {command}`") from None
-    check(sealed)
-    return sealed
+    check(ciphertext)
+    return ciphertext
 
 
-def decrypt_with_passphrase(sealed: bytes, passphrase_file: str | None) -> bytes:
-    """Decrypt a file. A passphrase that was mistyped at the prompt is asked for again. Raises `LocalError`."""
+def decrypt_with_passphrase(ciphertext: bytes, passphrase_file: str | None) -> bytes:
+    """Decrypt a file's contents, and prompt again after a wrong passphrase. Raises `LocalError`."""
     retries = _MAX_ATTEMPTS - 1 if passphrase_file is None else 0
     for _ in range(retries):
         try:
-            return unseal(sealed, read_passphrase(passphrase_file, confirm=False))
+            return unseal(ciphertext, read_passphrase(passphrase_file, confirm=False))
         except LocalError as error:
             if error.problem.code != "wrong-passphrase":
                 raise
             report("error", error.problem.message)
-    return unseal(sealed, read_passphrase(passphrase_file, confirm=False))
+    return unseal(ciphertext, read_passphrase(passphrase_file, confirm=False))
 
 
 def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:

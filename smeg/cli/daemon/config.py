@@ -1,4 +1,4 @@
-"""`smeg-cli config`: creates or checks a configuration file."""
+"""Implements `smeg-cli config`, which generates or validates the daemon's configuration file."""
 
 from __future__ import annotations
 
@@ -45,15 +45,9 @@ def init(settings: CliSettings, output: Path | None) -> None:
         return
     with new_file(output, PUBLIC) as write:
         write(text)
-    show_done(settings, {"file": str(output), "changed": True}, _created_message(output))
-
-
-def _created_message(output: Path) -> str:
-    return (
-        f"created {output}, which smeg-node reads"
-        if output.absolute() in trusted_config_files(os.geteuid() == 0)
-        else f"created {output}: start smeg-node with --config {output}"
-    )
+    is_default = output.absolute() in trusted_config_files(os.geteuid() == 0)
+    advice = ", which smeg-node reads" if is_default else f": start smeg-node with --config {output}"
+    show_done(settings, {"file": str(output), "changed": True}, f"created {output}{advice}")
 
 
 @config.command()
@@ -78,7 +72,7 @@ def check(settings: CliSettings, file: str | None) -> int:
 
 
 def _permission_notes(file: Path) -> list[str]:
-    """A note if the file has hooks, and smeg-node would refuse it because of its owner or mode."""
+    """A note if smeg-node would refuse to start with the file, for example because of its owner or mode."""
     try:
         check_startable(file)
     except LocalError as error:
@@ -87,7 +81,7 @@ def _permission_notes(file: Path) -> list[str]:
 
 
 def check_startable(file: Path | None = None) -> None:
-    """Check that smeg-node can start with a configuration file, by default the usual one. Raises `LocalError`."""
+    """Raise `LocalError` if smeg-node would refuse to start with a configuration file (None: the default one)."""
     path = file or default_config_file()
     config = load_config(file)
     if belongs_to_daemon(config.state_dir):
@@ -96,12 +90,12 @@ def check_startable(file: Path | None = None) -> None:
         check_trusted(path)
 
 
-def _show_valid(name: str, changed: Mapping[str, str], notes: Iterable[str]) -> None:
-    for key, value in changed.items():
+def _show_valid(name: str, non_defaults: Mapping[str, str], notes: Iterable[str]) -> None:
+    for key, value in non_defaults.items():
         click.echo(f"{key}: {value}")
     for note in notes:
         report("note", note)
-    report("done", f"{name} is valid" + ("" if changed else ", and uses only defaults"))
+    report("done", f"{name} is valid" + ("" if non_defaults else ", and uses only defaults"))
 
 
 def _show_translation(result: CheckedConfiguration) -> None:

@@ -1,4 +1,4 @@
-"""Writes the settings of `smeg-cli up` into the configuration file of this machine's smeg-node."""
+"""Writes the options of `smeg-cli up` into the local daemon's configuration file, atomically and under a lock."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from errno import EROFS
 from pathlib import Path
 
 from smeg.commands.values import MeshName
-from smeg.config.configuration import parse
+from smeg.config.configuration import Config, parse
 from smeg.config.writing import with_keys, with_mesh_key
 from smeg.edges.disk.keyfiles import ensure_private_folder
 from smeg.edges.dns.resolved import is_system_resolver
@@ -24,16 +24,16 @@ from smeg.steps.configuring import default_config
 from smeg.steps.polling import poll_for
 
 LOCK_TIMEOUT = 10.0
-"""Seconds to wait for another program that changes the file."""
-_HEAD = """\
+"""Seconds to wait for another process that is changing the file."""
+_HEADER = """\
 # The configuration of smeg-node, created by `smeg-cli up`. `smeg-cli config init` prints a file that explains every
 # setting. Run `smeg-cli reload` to apply a change.
 """
-_DNS = """
+_DNS_SETTING = """
 # Answers for the names of other members, so that `ping web` works: systemd-resolved asks here.
 dnsAddress: "::1"
 """
-_HOSTS = """
+_HOSTS_SETTING = """
 # Keeps the names of other members in /etc/hosts, so that `ping web` works.
 hostsFile: /etc/hosts
 """
@@ -41,43 +41,44 @@ _NEW_HOSTS = "127.0.0.1 localhost\n::1 localhost\n"
 
 
 def update_config(values: Mapping[str, str], mesh: MeshName | None = None) -> bool:
-    """Make sure that the configuration file has these values, for all meshes or for one. Returns whether it had to be
-    changed. Raises `LocalError`.
+    """Set these keys in the configuration, globally or for `mesh`. Returns whether it changed. Raises `LocalError`.
 
-    A file that would contain no settings is not created, for example if `/etc` is read-only.
+    A file that would contain no settings is not created, so a read-only `/etc` is no error then.
     """
     files = trusted_config_files(os.geteuid() == 0)
     path = next(filter(os.path.exists, files), None) or next(filter(can_write, files), files[0])
-    if _updated_text(path, values, mesh) is None:
+    text, config = _updated_text(path, values, mesh)
+    # Minimal systems have no hosts file, and under systemd smeg-node can only change a file that exists.
+    if config.hosts_file and not os.path.exists(config.hosts_file):
+        _write_atomically(Path(config.hosts_file), _NEW_HOSTS)
+    if text is None:
         return False
     if path != files[0] and not os.path.exists(path):
-        # This folder is the state folder. smeg-node does not accept it if other users can read it.
+        # The fallback file is in the state folder, which smeg-node refuses if other users can read it.
         ensure_private_folder(path.parent)
     with _locked_folder_of(path):
         # Another `smeg-cli up` may have changed the file meanwhile.
-        if (text := _updated_text(path, values, mesh)) is not None:
-            _replace(path, text)
+        text, _ = _updated_text(path, values, mesh)
+        if text is not None:
+            _write_atomically(path, text)
     return text is not None
 
 
-def _updated_text(path: Path, values: Mapping[str, str], mesh: MeshName | None) -> str | None:
-    """None if the file need not be written. Creates the hosts file that the text names. Raises `LocalError`."""
+def _updated_text(path: Path, values: Mapping[str, str], mesh: MeshName | None) -> tuple[str | None, Config]:
+    """The file's new text (None if it need not be written), and the resulting configuration. Raises `LocalError`."""
     before = read_text(str(path)) if os.path.exists(path) else None
-    text = _HEAD + _name_resolution_setting() if before is None else before
-    # If the file has a mistake, this raises an error, and the file stays unchanged.
+    text = _HEADER + _name_resolution_setting() if before is None else before
+    # An invalid file raises here, and stays unchanged.
     current = parse(text, str(path), default_config())
     for name, value in values.items():
         updated = with_keys(text, {name: value}) if mesh is None else _with_mesh_key(path, text, mesh, name, value)
         if (config := parse(updated, str(path), default_config())) != current:
             text, current = updated, config
-    # Minimal systems have no hosts file. Under systemd, smeg-node can only change a file that exists.
-    if current.hosts_file and not os.path.exists(current.hosts_file):
-        _replace(Path(current.hosts_file), _NEW_HOSTS)
-    return None if text in (before, _HEAD) else text
+    return (None if text in (before, _HEADER) else text), current
 
 
 def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: str) -> str:
-    """Raises `LocalError`."""
+    """`text` with one key set in the mesh's entry under `meshes:`. Raises `LocalError` if that would break the YAML."""
     entries = {entry: entry for entry in parse(text, str(path), default_config()).meshes}
     entry = of_mesh(entries, mesh["id"], mesh["name"]) or mesh["name"]
     updated = with_mesh_key(text, entry, name, value)
@@ -91,7 +92,7 @@ def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: str)
 
 @contextmanager
 def _locked_folder_of(path: Path) -> Iterator[None]:
-    """The file itself cannot hold the lock, because it is replaced. Raises `LocalError`."""
+    """Hold a `flock` on the folder, because the file itself is replaced by a rename. Raises `LocalError`."""
     with ExitStack() as stack:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -109,14 +110,14 @@ def _locked_folder_of(path: Path) -> Iterator[None]:
 
 
 def _name_resolution_setting() -> str:
-    """The setting with which this machine can resolve the names of members; empty if there is none."""
+    """The YAML that lets this machine resolve member names: by systemd-resolved, by /etc/hosts, or else nothing."""
     if is_system_resolver() and ipv6_state("lo") == "on":
-        return _DNS
-    return _HOSTS if can_write(Path("/etc/hosts")) else ""
+        return _DNS_SETTING
+    return _HOSTS_SETTING if can_write(Path("/etc/hosts")) else ""
 
 
-def _replace(path: Path, text: str) -> None:
-    """Write a file atomically, and keep its mode. Raises `LocalError`."""
+def _write_atomically(path: Path, text: str) -> None:
+    """Replace a file by a rename, and keep its mode. Raises `LocalError`."""
     new = path.with_name(f".{path.name}.new")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -22,7 +22,7 @@ _START_TIMEOUT_SECONDS = 30.0
 
 
 def daemon_answers(settings: CliSettings) -> bool:
-    """Whether a daemon answers. Raises `LocalError`, also if --socket was given and no daemon answers there."""
+    """Whether the daemon responds. With --socket, an absent daemon raises `LocalError` like any other error."""
     try:
         settings.ask(STATUS({}))
     except LocalError as error:
@@ -33,7 +33,6 @@ def daemon_answers(settings: CliSettings) -> bool:
 
 
 def check_may_start() -> None:
-    """Raises `LocalError` if this user may not start smeg-node."""
     if os.geteuid() != 0:
         hint = "run this as root, such as `sudo smeg-cli up`"
         raise LocalError("needs-root", "smeg-node is not running, and only root can start it", hint)
@@ -46,9 +45,9 @@ def require_root(action: str) -> None:
 
 
 def ensure_running(settings: CliSettings) -> dict[str, Any]:
-    """Start the daemon if it does not run, wait until it answers, and have it start at every boot. Raises `LocalError`.
+    """Start the daemon unless it is running, wait until it responds, and enable it at boot. Raises `LocalError`.
 
-    In the result, `started` says whether it was started now, and `at_boot` whether it will start at boot.
+    In the result, `started` says whether this call started it, and `at_boot` whether it will start at boot.
     """
     started = not daemon_answers(settings)
     manager = node_service()
@@ -63,8 +62,7 @@ def ensure_running(settings: CliSettings) -> dict[str, Any]:
 
 
 def restart_daemon(settings: CliSettings) -> None:
-    """Restart the daemon, and wait until it answers. Raises `LocalError`. If its configuration would prevent the start,
-    the old daemon keeps running."""
+    """Restart the daemon, unless its configuration is invalid, and wait until it responds. Raises `LocalError`."""
     try:
         check_startable()
     except LocalError as error:
@@ -87,7 +85,7 @@ def node_service() -> Service:
 def _await_daemon(ask: Ask, manager: Service) -> None:
     for _ in poll_for(_START_TIMEOUT_SECONDS):
         try:
-            # The daemon may answer before it finds that its port is taken, and ends.
+            # Port 0 means not bound yet: the daemon may still find that its gossip port is in use, and exit.
             if "gossip" not in (status := ask(STATUS({}))) or status["gossip"].get("port") != 0:
                 return
         except LocalError as error:
@@ -95,6 +93,5 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
                 raise
         if problem := manager.ended():
             raise LocalError(problem.code, problem.message, problem.hint)
-    raise LocalError(
-        "start-failed", f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s", f"see `{manager.log}`"
-    )
+    message = f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s"
+    raise LocalError("start-failed", message, f"see `{manager.log}`")

@@ -1,7 +1,4 @@
-"""`smeg-cli service`: runs smeg-node now and at every boot, and smeg-api if wanted.
-
-This works without a package of the distribution.
-"""
+"""Defines the group `smeg-cli service`, which manages smeg-node and smeg-api as services without a distro package."""
 
 from __future__ import annotations
 

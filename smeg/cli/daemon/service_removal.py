@@ -1,5 +1,4 @@
-"""`smeg-cli service remove`. It is not in `service_start.py`, because it loads pyroute2, which is slow to
-import."""
+"""Implements `smeg-cli service remove`, in a module of its own because it loads pyroute2, which is slow to import."""
 
 from __future__ import annotations
 
@@ -28,11 +27,8 @@ def remove(settings: CliSettings) -> None:
     try:
         folder = load_config(None).state_dir
     except LocalError:
-        # A mistake in the configuration must not keep anybody from removing the service.
+        # An invalid configuration must not prevent the removal.
         folder = default_config().state_dir
     remove_kill_switch_as_owner(folder)
-    show_done(
-        settings,
-        {"removed": removed, "changed": removed},
-        "stopped smeg-node" if removed else "the service was not installed",
-    )
+    message = "stopped smeg-node" if removed else "the service was not installed"
+    show_done(settings, {"removed": removed, "changed": removed}, message)

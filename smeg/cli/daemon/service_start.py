@@ -1,4 +1,4 @@
-"""`smeg-cli service install`, `restart` and `allow`: the commands of `service` that start or restart smeg-node."""
+"""Implements `smeg-cli service install`, `restart` and `allow`, the subcommands that start or restart smeg-node."""
 
 from __future__ import annotations
 
@@ -17,8 +17,6 @@ from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import API_TOKEN_FILE, add_to_group, api_service, make_api_user
 from smeg.errors import LocalError
-
-_INSTALL_COMMAND = f"{sys.executable} -m pip install fastapi uvicorn"
 
 
 @click.command()
@@ -41,13 +39,13 @@ def install(settings: CliSettings, api: bool) -> None:
 def restart(settings: CliSettings) -> None:
     """Restart smeg-node, for example after an upgrade. No packet is lost."""
     require_root("restart this machine's smeg-node")
-    restarts = not is_down()
-    if restarts:
+    should_restart = not is_down()
+    if should_restart:
         restart_daemon(settings)
     if (api := api_service()) and api.is_running:
         api.restart()
-    done = "smeg-node was restarted" if restarts else "this machine stays down until `smeg-cli up`"
-    show_done(settings, {"restarted": restarts, "changed": restarts}, done)
+    message = "smeg-node was restarted" if should_restart else "this machine stays down until `smeg-cli up`"
+    show_done(settings, {"restarted": should_restart, "changed": should_restart}, message)
 
 
 @click.command()
@@ -63,17 +61,16 @@ def allow(settings: CliSettings, user: str) -> None:
     if add_to_group(user, VIEWERS) and not is_down() and daemon_answers(settings):
         # The daemon looks up the group only when it starts.
         restart_daemon(settings)
-    done = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
-    show_done(settings, {"user": user, "changed": changed}, done)
+    message = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
+    show_done(settings, {"user": user, "changed": changed}, message)
 
 
 def serve_api(settings: CliSettings) -> dict[str, str]:
-    """Run smeg-api as its own user, now and at every boot. Raises `LocalError`."""
+    """Start smeg-api as a systemd service under its own user, and enable it at boot. Raises `LocalError`."""
     require_root("install a service")
     if find_spec("fastapi") is None or find_spec("uvicorn") is None:
-        raise LocalError(
-            "package-missing", "smeg-api needs packages that are not installed", f"run `{_INSTALL_COMMAND}`"
-        )
+        hint = f"run `{sys.executable} -m pip install fastapi uvicorn`"
+        raise LocalError("package-missing", "smeg-api needs packages that are not installed", hint)
     manager = api_service()
     if manager is None:
         raise LocalError("needs-systemd", "this machine does not use systemd", "run `smeg-api` directly instead")

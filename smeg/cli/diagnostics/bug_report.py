@@ -1,4 +1,4 @@
-"""`smeg-cli report`: writes what a bug report needs into a file."""
+"""Implements `smeg-cli report`, which collects diagnostics for a bug report in a file."""
 
 from __future__ import annotations
 

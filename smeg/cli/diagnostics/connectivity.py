@@ -1,4 +1,4 @@
-"""`smeg-cli ping` and `converge`: test whether a node answers, and whether other members have this node's changes."""
+"""Implements `smeg-cli ping`, and `converge`, which checks that other members have replicated this node's changes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from smeg.steps.pings import denial_of_ping, ping_along, ping_command
 from smeg.steps.polling import poll_for
 
 MAX_PINGED = 8
-"""The most members that `up` and `rotate-key` ping."""
+"""How many members `up` and `rotate-key` ping at most."""
 
 
 @click.command()
@@ -56,7 +56,7 @@ def ping(settings: CliSettings, node: str, count: int) -> int:
 
 
 def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -> list[str]:
-    """Send one echo request to each address, all at once. `addresses` is by name. Returns the names that answered."""
+    """Ping each of `addresses` (by name) once, in parallel. Returns the names that replied."""
     with ThreadPoolExecutor(MAX_PINGED) as pool:
         times = pool.map(lambda address: echoes(address, timeout, source), addresses.values())
         return [name for name, seconds in zip(addresses, times, strict=True) if seconds is not None]
@@ -64,9 +64,8 @@ def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -
 
 @click.command()
 @mesh_argument
-@click.option(
-    "--wait", is_flag=True, help="Wait until the members have the changes, for at most --timeout (default: 60s)."
-)
+@click.option("--wait", is_flag=True,
+              help="Wait until the members have the changes, for at most --timeout (default: 60s).")  # fmt: skip
 @with_settings
 def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     """Check whether other members have this node's changes.
@@ -77,25 +76,24 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     timeout = settings.timeout_or(60.0)
     check = ConvergenceCheck()
     for _ in poll_for(timeout, CONVERGE_INTERVAL_SECONDS):
-        answer = settings.ask(CONVERGE({"mesh": mesh}))
-        if check.record_answer(answer) or not wait:
+        convergence = settings.ask(CONVERGE({"mesh": mesh}))
+        if check.record_answer(convergence) or not wait:
             break
     else:
-        names = names_of(answer.get("lacking", [])) or "no member answers"
+        names = names_of(convergence.get("lacking", [])) or "no member answers"
         hint = f"see `smeg-cli members {mesh}`, or wait longer with --timeout"
         raise LocalError("not-converged", f"some members are still out of date after {timeout:g} s: {names}", hint)
-    settings.show(answer, _show_convergence)
-    return 0 if answer.get("converged") is True else UNHEALTHY
+    settings.show(convergence, _show_convergence)
+    return 0 if convergence.get("converged") is True else UNHEALTHY
 
 
-def _show_convergence(answer: Convergence) -> None:
-    checked, alive, agreeing = answer.get("heard"), answer.get("alive"), answer.get("agreeing")
-    unchecked_note = (
-        "" if answer.get("whole") is True else f"; {alive} members are online, and the rest were not checked"
-    )
-    if answer.get("converged") is True:
+def _show_convergence(convergence: Convergence) -> None:
+    checked, alive, agreeing = convergence.get("heard"), convergence.get("alive"), convergence.get("agreeing")
+    checked_all = convergence.get("whole") is True
+    unchecked_note = "" if checked_all else f"; {alive} members are online, and the rest were not checked"
+    if convergence.get("converged") is True:
         report("done", f"all {checked} members that were checked are up to date{unchecked_note}")
         return
     report("lacking", f"{agreeing} of {checked} members that were checked are up to date{unchecked_note}")
-    for row in answer.get("lacking", []):
+    for row in convergence.get("lacking", []):
         report("lacking", str(row.get("name")))

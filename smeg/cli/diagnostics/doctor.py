@@ -1,4 +1,4 @@
-"""`smeg-cli doctor`: checks this host, its configuration and its daemon for problems that affect meshes."""
+"""Implements `smeg-cli doctor`, which checks this host, its configuration and its daemon for problems."""
 
 from __future__ import annotations
 
@@ -34,13 +34,14 @@ def doctor(settings: CliSettings, config_file: Path | None) -> int:
 
 def _show_checks(result: Checkup) -> None:
     width = max(len(row["check"]) for row in result["checks"])
+    indent = " " * len(f"{'':7}  {'':{width}}  ")
     for row in result["checks"]:
         state = coloured(f"{row['state']:7}", _COLOURS[row["state"]])
         lines = [sanitise(line) for line in row["message"].split("\n")]
         print_message(lines[0], f"{state}  {row['check'].ljust(width)}  ")
         for line in lines[1:]:
-            print_message(line, " " * (width + 11))
+            print_message(line, indent)
         if row["hint"] and row["state"] != "good":
-            print_message(sanitise(with_sudo_in_text(row["hint"])), f"{' ' * (width + 11)}{coloured('fix', 'cyan')}: ")
+            print_message(sanitise(with_sudo_in_text(row["hint"])), f"{indent}{coloured('fix', 'cyan')}: ")
     counts = Counter(row["state"] for row in result["checks"])
     click.echo("\n" + ", ".join(f"{counts[state]} {state}" for state in _COLOURS if counts[state]))

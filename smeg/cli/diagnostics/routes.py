@@ -1,8 +1,10 @@
-"""`smeg-cli routes`, `plan` and `why`: show where this node sends packets, and for what reason."""
+"""Implements `smeg-cli routes` (the routing table), `plan` (the desired state of a WireGuard interface) and `why` (the
+hops of a packet, or the access rule that allows a connection)."""
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Mapping
 
 import click
 
@@ -11,7 +13,6 @@ from smeg.cli.output import (
     Cell,
     ago,
     cell_text,
-    labelled_fields,
     print_labelled,
     print_message,
     sanitise,
@@ -21,7 +22,17 @@ from smeg.cli.output import (
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, MeshArgument, mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
+from smeg.commands.routes import (
+    PLAN,
+    ROUTES,
+    WHY,
+    InterfacePlan,
+    OfferRow,
+    PeerRow,
+    RouteList,
+    RouteRow,
+    Trace,
+)
 from smeg.commands.rules import ALLOWED, Allowed, Connection
 from smeg.steps.port_probe import PortProbeResult, probe_port
 
@@ -41,7 +52,7 @@ def show_routes(result: RouteList) -> None:
         "MESH": "mesh",
         "PREFIX": "prefix",
         "VIA": "via",
-        "PATH": lambda row: _chain(row.get("path")),
+        "PATH": _mesh_path,
         "BRIDGES": lambda row: _chain(row.get("bridges")),
         "STATE": "state",
         "PARTS": "parts",
@@ -52,16 +63,17 @@ def show_routes(result: RouteList) -> None:
 
 def show_advertised(result: RouteList) -> None:
     if rows := result.get("offers", []):
-        show_rows(
-            rows,
-            {"INTO": "mesh", "PREFIX": "prefix", "THROUGH": lambda row: _chain(row.get("path")), "BEHIND": "behind"},
-        )
+        show_rows(rows, {"INTO": "mesh", "PREFIX": "prefix", "THROUGH": _mesh_path, "BEHIND": "behind"})
     else:
         click.echo("this node advertises nothing", err=True)
 
 
+def _mesh_path(row: RouteRow | OfferRow) -> str:
+    return _chain(row.get("path"))
+
+
 def _chain(names: list[str] | None) -> str:
-    """A list of meshes or bridges in the order in which a packet passes them."""
+    """Join the names of meshes or bridges in the order in which a packet crosses them."""
     return " > ".join(names or ()) or "-"
 
 
@@ -77,8 +89,8 @@ def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
 
 def show_plan(result: InterfacePlan) -> None:
     fields = ("interface", "public_key", "listen_port", "mtu")
-    described = [(name.replace("_", " "), str(result.get(name, ""))) for name in fields]
-    show_fields([*described, *labelled_fields(result, "addresses", "routes")])
+    scalars = [(name.replace("_", " "), str(result.get(name, ""))) for name in fields]
+    show_fields([*scalars, ("addresses", cell_text(result, "addresses")), ("routes", cell_text(result, "routes"))])
     click.echo()
     columns: dict[str, Cell[PeerRow]] = {
         "NAME": "name",
@@ -117,7 +129,7 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
         settings.show(settings.ask(WHY({"destination": destination})), show_path)
         return
     connection: Connection = {"source": source, "destination": destination, "port": port}
-    settings.show(probe_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_tried)
+    settings.show(probe_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_port_test)
 
 
 def show_path_briefly(result: Trace) -> None:
@@ -138,7 +150,7 @@ def _show_destination(result: Trace) -> None:
 
 
 def show_path(result: Trace) -> None:
-    """Print the hops in an answer of `why`."""
+    """Print the hops in a response of `why`."""
     _show_destination(result)
     steps = result.get("steps", [])
     if not steps and result.get("reached") is True:
@@ -160,18 +172,15 @@ def show_path(result: Trace) -> None:
 
 
 def _show_path_details(result: Trace) -> None:
-    """Print the path to a member, and the endpoints that were tried."""
     show_fields([(name, value) for name, value in path_fields(result).items() if value])
     if rows := result.get("endpoints", []):
         click.echo()
-        show_rows(
-            rows,
-            {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result", "WHEN": lambda row: ago(row.get("age"))},
-        )
+        columns: dict[str, Cell[Mapping[str, object]]] = {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result"}
+        show_rows(rows, {**columns, "WHEN": lambda row: ago(row.get("age"))})
 
 
 def show_allowed(result: Allowed) -> None:
-    """Print whether the rules allow a connection, and why."""
+    """Print whether the access rules allow a connection, and why. Version 0 means that the mesh has no rules."""
     pair = f"{result['from']} to {result['to']}"
     reached = f"{result['from']} reaches {result['services']} there"
     label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
@@ -188,8 +197,8 @@ def show_allowed(result: Allowed) -> None:
         print_labelled("note", note, "cyan")
 
 
-def _show_tried(result: PortProbeResult) -> None:
-    """Print the verdict of the rules, and then what has happened to the connections."""
+def _show_port_test(result: PortProbeResult) -> None:
+    """Print the verdict of the access rules, and then the outcome of the test connections."""
     show_allowed(result)
     for each in result["tried"]:
         outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]

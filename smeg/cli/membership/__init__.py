@@ -1,1 +1,1 @@
-"""Implements the commands that create, join and leave meshes, invite and evict members, and edit this node."""
+"""Implements the commands that create, join and leave meshes, invite and evict members, and edit a node's profile."""

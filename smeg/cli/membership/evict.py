@@ -1,6 +1,6 @@
-"""`smeg-cli evict` removes a member that is not trusted, and `smeg-cli forget` members that are dead.
+"""Implements `smeg-cli evict`, which bans an untrusted member, and `forget`, which removes offline members.
 
-The daemon signs this in `smeg/local/admin/evicting.py` and `smeg/local/admin/forgetting.py`, and gossip spreads it.
+An admin signs the removal, and gossip spreads it. `guests` are the members that the evicted node had admitted.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
 from smeg.cli.output import name_and_id, names_of, short_id
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
-from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import EVICT, EVICTED, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
-from smeg.commands.values import NodeName, ProblemRow
+from smeg.commands.values import NodeName
 from smeg.steps.polling import poll_until
 
 APPLY_TIMEOUT_SECONDS = 30.0
@@ -35,15 +35,11 @@ _NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
 @mesh_argument
 @click.argument("node", type=NODE_OR_DEVICE)
 @click.option("--reason", default="", help="The reason for the eviction, which every member can read.")
-@click.option(
-    "--with-guests", is_flag=True, help="Also evict the members that NODE admitted, directly or through others."
-)
-@click.option(
-    "--wait",
-    is_flag=True,
-    help="Wait until all online members have applied the eviction, for at most --timeout (default: "
-    f"{APPLY_TIMEOUT_SECONDS:g}s).",
-)
+@click.option("--with-guests", is_flag=True,
+              help="Also evict the members that NODE admitted, directly or through others.")  # fmt: skip
+@click.option("--wait", is_flag=True,
+              help="Wait until all online members have applied the eviction, for at most --timeout (default: "
+                   f"{APPLY_TIMEOUT_SECONDS:g}s).")  # fmt: skip
 @yes_option
 @with_settings
 def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests: bool, wait: bool, yes: bool) -> int:
@@ -60,40 +56,40 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     warn_of_losses(settings, mesh, node, yes)
     start = time.monotonic()
     result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
-    progress, seconds, waited = None, 0.0, {}
+    progress, seconds, wait_fields = None, 0.0, {}
     if wait:
         progress = _await_applied(settings, mesh, result.get("tunnels", ()), start)
-        waited = {**(progress or {}), "seconds": round(seconds := time.monotonic() - start, 2)}
-    settings.show({**result, **waited}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
+        seconds = time.monotonic() - start
+        wait_fields = {**(progress or {}), "seconds": round(seconds, 2)}
+    settings.show({**result, **wait_fields}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
     return UNHEALTHY if progress and progress["waiting"] else 0
 
 
 def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], start: float) -> EvictionProgress | None:
-    """Wait until all members have removed their tunnels to these WireGuard keys. Returns the last answer of `evicted`,
-    if there is any key."""
+    """Poll until all members have removed their tunnels to these WireGuard keys, or until the timeout. Returns the last
+    progress report, or None if there are no keys."""
     deadline = start + settings.timeout_or(APPLY_TIMEOUT_SECONDS)
-    answer = None
+    progress = None
     for tunnel in tunnels:
         for _ in poll_until(deadline):
-            answer = settings.ask(EVICTED({"mesh": mesh, "wireguard": tunnel}))
-            if not answer.get("waiting"):
+            progress = settings.ask(EVICTED({"mesh": mesh, "wireguard": tunnel}))
+            if not progress.get("waiting"):
                 break
         else:
             break
-    return answer
+    return progress
 
 
 def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProgress | None, seconds: float) -> None:
-    """Report the eviction, the members that have applied it, and the members that the evicted node had admitted."""
-    found = name_and_id(result.get("evicted") or node, result.get("node") or result.get("peer"), "peer" in result)
-    report("done", f"evicted {found} from {mesh}")
+    evicted_text = name_and_id(
+        result.get("evicted") or node, result.get("node") or result.get("peer"), "peer" in result
+    )
+    report("done", f"evicted {evicted_text} from {mesh}")
     for token in result.get("ended_tokens", ()):
         report("warning", f"this also cancelled the token {token}, which still had uses left")
     if result.get("ended_tokens"):
-        report(
-            "hint",
-            "`smeg-cli invite` creates a new one; `smeg-cli forget` removes offline members without cancelling tokens",
-        )
+        alternative = "`smeg-cli forget` removes offline members without cancelling tokens"
+        report("hint", f"`smeg-cli invite` creates a new one; {alternative}")
     if progress is not None:
         report("applied", f"after {round(seconds, 2):g} s by {names_of(progress['applied'])}")
         for kind, explanation in _NOT_APPLIED.items():
@@ -106,23 +102,15 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
     if any(row.get("stays") is True for row in admitted):
         evicted = short_id(result, "node")
         report("hint", f"`smeg-cli evict {mesh} {evicted} --with-guests` removes them too")
-    _show_warnings(result.get("warnings", ()))
-
-
-def _show_warnings(warnings: Iterable[ProblemRow]) -> None:
-    for warning in warnings:
-        report("warning", warning["message"])
-        report("hint", warning["hint"])
+    for warning in result.get("warnings", ()):
+        report_with_hint("warning", warning)
 
 
 @click.command()
 @click.argument("mesh", cls=MeshArgument, type=MESH, required=False)
 @click.argument("node", type=NODE, required=False)
-@click.option(
-    "--dead-for",
-    type=Duration(LIFETIME, may_be_zero=True),
-    help="Instead of NODE, forget all members that have been offline for this long, such as 7d.",
-)
+@click.option("--dead-for", type=Duration(LIFETIME, may_be_zero=True),
+              help="Instead of NODE, forget all members that have been offline for this long, such as 7d.")  # fmt: skip
 @click.option("--dry-run", is_flag=True, help="Only list the members that would be forgotten.")
 @with_settings
 def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: int | None, dry_run: bool) -> None:
@@ -132,7 +120,7 @@ def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: 
     `smeg-cli evict` for a machine that must not come back.
     """
     if dead_for is None and node is None:
-        mesh, node = None, mesh
+        mesh, node = None, mesh  # A single argument is NODE.
     if (node is None) == (dead_for is None):
         raise click.UsageError("give either NODE or --dead-for")
     arguments: ForgetRequest = {"mesh": only_mesh(settings) if mesh is None else mesh, "dry_run": dry_run}
@@ -157,7 +145,8 @@ def _show_forgotten(arguments: ForgetRequest, result: Forgotten) -> None:
         report("note", f"offline admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
     if result["older"]:
         report("note", f"older versions keep listing them as offline: upgrade {_some_names(result['older'])}")
-    _show_warnings(result.get("warnings", ()))
+    for warning in result.get("warnings", ()):
+        report_with_hint("warning", warning)
 
 
 def _some_names(rows: list[NodeName]) -> str:

@@ -1,7 +1,7 @@
-"""`smeg-cli invite`, `list-tokens` and `cancel-token`: manage the tokens and short codes with which nodes join.
+"""Implements `smeg-cli invite`, `list-tokens` and `cancel-token`, which manage join tokens and short join codes.
 
-The daemon signs a token. A short code stands for a token that this machine hands out once, to whoever knows the code
-(`smeg/steps/inviting.py`). `join.py` has the other machine's part.
+The daemon signs a token. A short code is a one-time password with which the new machine fetches a token from this one
+(a SPAKE2 exchange). `join.py` is the other machine's side.
 """
 
 from __future__ import annotations
@@ -19,14 +19,7 @@ from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, outpu
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
-from smeg.commands.invitations import (
-    CANCEL_TOKEN,
-    TOKEN_HOURS,
-    AdmissionArguments,
-    InviteRequest,
-    TokenRow,
-    Tokens,
-)
+from smeg.commands.invitations import CANCEL_TOKEN, TOKEN_HOURS, AdmissionArguments, InviteRequest, TokenRow, Tokens
 from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
@@ -38,29 +31,18 @@ _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --us
 
 @click.command()
 @mesh_argument
-@click.option(
-    "--code", "as_code", is_flag=True, help="Create a short code that is easy to type. It works once, for ten minutes."
-)
+@click.option("--code", "as_code", is_flag=True,
+              help="Create a short code that is easy to type. It works once, for ten minutes.")  # fmt: skip
 @click.option("--qr", is_flag=True, help="Show the short code as a QR code, too.")
 @click.option(
     "--uses", type=BoundedInt(1), default=1, show_default=True, help="How many nodes can join with the token."
 )
-@click.option(
-    "--expires",
-    type=Duration(LIFETIME),
-    default=f"{TOKEN_HOURS}h",
-    show_default=True,
-    help="How long the token is valid, such as 10m or 7d.",
-)
+@click.option("--expires", type=Duration(LIFETIME), default=f"{TOKEN_HOURS}h", show_default=True,
+              help="How long the token is valid, such as 10m or 7d.")  # fmt: skip
 @click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
               help="Peers accept connections and relay for others. With client, the new node never does.")  # fmt: skip
-@click.option(
-    "--prefix",
-    "prefixes",
-    type=prefix,
-    multiple=True,
-    help="A subnet that the new node may share or advertise; can be repeated.",
-)
+@click.option("--prefix", "prefixes", type=prefix, multiple=True,
+              help="A subnet that the new node may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow the new node to be an exit node.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new node; can be repeated.")
 @click.option("--ephemeral", is_flag=True,
@@ -92,26 +74,20 @@ def invite(
 
     `smeg-cli list-tokens` lists the tokens, and `smeg-cli cancel-token ID` cancels one.
     """
-    rights: AdmissionArguments = {
-        "mesh": mesh,
-        "role": role,
-        "prefixes": list(prefixes),
-        "exit": exit_,
-        "tags": list(tags),
-    }
+    admission = AdmissionArguments(mesh=mesh, role=role, prefixes=list(prefixes), exit=exit_, tags=list(tags))
     if ephemeral:
-        rights["ephemeral"] = True
+        admission["ephemeral"] = True
     if via:
-        rights["via"] = list(via)
+        admission["via"] = list(via)
     if as_code:
         sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
         if any(source is not ParameterSource.DEFAULT for source in sources):
             raise click.UsageError(_CODE_EXCLUDES)
-        _show_code(settings, rights, qr)
+        _create_and_show_code(settings, admission, qr)
         return
     if qr:
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
-    arguments: InviteRequest = {**rights, "uses": uses, "expires": expires}
+    arguments: InviteRequest = {**admission, "uses": uses, "expires": expires}
     if output is None:
         token, token_id = new_token_with_id(settings.ask, arguments)
         settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
@@ -138,8 +114,8 @@ def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> 
         report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
 
 
-def _show_code(settings: CliSettings, rights: AdmissionArguments, qr: bool) -> None:
-    code = new_code(settings.ask, rights, settings.socket)
+def _create_and_show_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) -> None:
+    code = new_code(settings.ask, admission, settings.socket)
     settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
     if settings.machine_format is None:
         if qr:

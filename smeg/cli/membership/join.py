@@ -1,7 +1,7 @@
-"""`smeg-cli join-mesh`: reads a token or a short code on the invited machine, and joins with it.
+"""Implements `smeg-cli join-mesh`, which joins a mesh with a token, or with a short one-time code that stands for one.
 
 A token is read from a file, standard input or the terminal, and never from arguments or the environment. Only the
-daemon checks whether it is valid. No error message contains a token.
+daemon validates it. No error message contains a token.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from smeg.steps.joining import MAX_TOKEN
 from smeg.text_decoding import decode
 
 MAX_INPUT_BYTES = 4 * MAX_TOKEN
-"""The most bytes that are read. A token may be in UTF-16, and have other text around it."""
+"""Leaves room for a token in UTF-16 with other text around it."""
 NEXT_LINE_TIMEOUT = 2.0
 """Seconds to wait for the next line of pasted text."""
 LEFTOVER_TIMEOUT = 0.1
@@ -45,9 +45,9 @@ LEFTOVER_TIMEOUT = 0.1
 _LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
 _CONTAINS_TOKEN = re.compile(r"smeg\d+\.")
 _CONTROL_D = b"\x04"
-"""Ends the input."""
+"""End of input."""
 _CONTROL_U = b"\x15"
-"""Deletes the input."""
+"""Discards the input so far."""
 _LOCAL_MODES = 3
 """The index of `lflag` in the attributes of a terminal."""
 
@@ -81,48 +81,49 @@ def read_invitation(source: str | None) -> str | Code:
 
 
 def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
-    """Whether one of these members has the first address in a code. Many homes use the same inner address."""
+    """Whether one of `members` has the primary address in `code`. The LAN address in a code is ignored, because many
+    home networks use the same ones."""
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
     return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
 
 
 def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
-    """Warn if a member was given a token with other tags than it has."""
+    """Warn if this node was a member already, and its tags differ from those in the token."""
     if tags is None:
         return
-    offered, kept = (f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"]))
-    report("warning", f"the token has {offered}, but this machine is a member already and still has {kept}")
+    of_token, of_member = (
+        f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"])
+    )
+    report("warning", f"the token has {of_token}, but this machine is a member already and still has {of_member}")
     changes = {"grant": set(tags["token"]) - set(tags["member"]), "revoke": set(tags["member"]) - set(tags["token"])}
     name = name_for_command(ask, mesh, tags["node"])
     commands = [
-        f"`smeg-cli {command} {mesh} {name} --tag {' --tag '.join(sorted(named))}`"
-        for command, named in changes.items()
-        if named
+        f"`smeg-cli {command} {mesh} {name} --tag {' --tag '.join(sorted(differing))}`"
+        for command, differing in changes.items()
+        if differing
     ]
     report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
 
 
 def report_clock_skew(token: str) -> None:
-    """Warn if this host's clock is wrong: by that clock, the token that has just worked is not valid."""
+    """Warn if, by this host's clock, the token that has just been accepted is outside its validity period."""
     try:
         invite = read_token(token).invite
     except LocalError:
-        # The daemon has accepted the token. It does not matter if this program cannot read it.
+        # The daemon has accepted the token, so it does not matter that smeg-cli cannot parse it.
         return
-    wall = int(time.time())
-    if not invite.serial - TOLERATED_SKEW <= wall <= invite.deadline + TOLERATED_SKEW:
-        ahead = wall - invite.serial
+    now = int(time.time())
+    if not invite.serial - TOLERATED_SKEW <= now <= invite.deadline + TOLERATED_SKEW:
+        ahead = now - invite.serial  # The serial number is the time of issue.
         report("note", f"this host's clock is about {skew_text(ahead)}")
         report("hint", how_to_set(ahead))
 
 
 def _read_token(source: str | None) -> str:
-    """The token in the file `source`, without surrounding text. `-` stands for standard input. With None it is typed at
-    the terminal, which does not show it.
+    """The token in the file `source` (`-` for standard input), without surrounding text. With None, prompt for it.
 
-    Raises `LocalError` (`token-unreadable`), and `click.UsageError` if there is no terminal to read from, or if
-    `source` is the token itself.
+    Raises `LocalError` (`token-unreadable`), or `UsageError` if there is no terminal or `source` is itself a token.
     """
     if source is None:
         if not sys.stdin.isatty():
@@ -133,30 +134,29 @@ def _read_token(source: str | None) -> str:
     else:
         data = _read_file(source)
     text = decode(data)
-    _refuse_foreign("the input", text)
+    _reject_other_formats("the input", text)
     token = bare_token(text)
     hint = "give only the text that `smeg-cli invite` printed"
     if len(token) > MAX_TOKEN:
         raise LocalError("token-unreadable", "the input is too long to be a token", hint)
     if not token:
-        raise LocalError(
-            "token-unreadable", "the input contains no token", "give the text that `smeg-cli invite` printed"
-        )
+        hint = "give the text that `smeg-cli invite` printed"
+        raise LocalError("token-unreadable", "the input contains no token", hint)
     if not (token.isascii() and token.isprintable()):
         raise LocalError("token-unreadable", "the input contains characters that are not valid in a token", hint)
     return token
 
 
-def _refuse_foreign(subject: str, text: str) -> None:
+def _reject_other_formats(subject: str, text: str) -> None:
+    """Raise a helpful error if `text` is a known file or key of other software."""
     if not _CONTAINS_TOKEN.search(text) and (found := detect_foreign_file(text)):
         _, kind = found
         raise LocalError("token-unreadable", f"{subject} is {kind.what}, not a token of smegmesh", kind.advice)
 
 
 def _prompt() -> bytes:
-    """The text that is pasted at the terminal, in one or several lines. It is not shown, and nothing of it is left for
-    the shell."""
-    with _silent_terminal() as terminal:
+    """Read pasted text, possibly of several lines, from the terminal without echo. None of it is left for the shell."""
+    with _terminal_without_echo() as terminal:
         click.echo("Token: ", nl=False, err=True)
         try:
             return _read_pasted(terminal)
@@ -165,19 +165,18 @@ def _prompt() -> bytes:
 
 
 @contextmanager
-def _silent_terminal() -> Iterator[int]:
-    """Yields the terminal as a file descriptor, and turns off its echo meanwhile. At the end, unread input is
-    discarded."""
+def _terminal_without_echo() -> Iterator[int]:
+    """Yield the terminal's file descriptor with echo turned off. On exit, unread input is discarded."""
     try:
         terminal = os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY)
     except OSError:
         terminal = os.dup(sys.stdin.fileno())
     try:
         saved = termios.tcgetattr(terminal)
-        silent = termios.tcgetattr(terminal)
-        # In line mode, a terminal would cut a long token after 4095 characters.
-        silent[_LOCAL_MODES] &= ~(termios.ECHO | termios.ICANON)
-        termios.tcsetattr(terminal, termios.TCSADRAIN, silent)
+        attributes = termios.tcgetattr(terminal)
+        # In canonical mode, the terminal would truncate a long token to 4095 characters.
+        attributes[_LOCAL_MODES] &= ~(termios.ECHO | termios.ICANON)
+        termios.tcsetattr(terminal, termios.TCSADRAIN, attributes)
         try:
             yield terminal
         finally:
@@ -221,7 +220,7 @@ def _read_file(source: str) -> bytes:
         with open(source, "rb") as file:
             return file.read(MAX_INPUT_BYTES + 1)
     except FileNotFoundError:
-        _refuse_foreign("the argument", source)
+        _reject_other_formats("the argument", source)
         message = f"{source!r} is neither a short code nor a file that contains a token"
         hint = "type the code as `smeg-cli invite --code` printed it, such as 7-amber-fox@203.0.113.7, or name the file"
         if re.fullmatch(r"wg\d+", source):
@@ -230,6 +229,5 @@ def _read_file(source: str) -> bytes:
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not a file name"
         message = f"cannot read a token from {source}: {reason}"
-        raise LocalError(
-            "token-unreadable", message, "give the file that contains it, or - for standard input"
-        ) from None
+        hint = "give the file that contains it, or - for standard input"
+        raise LocalError("token-unreadable", message, hint) from None

@@ -1,6 +1,6 @@
-"""Warns before this machine joins a mesh that has the name of one of its meshes, and offers to leave the old mesh.
+"""Warns before this machine joins a mesh with the same name as one of its meshes, and offers to leave the old mesh.
 
-That happens when the only admin was reinstalled, and `up` has created a new mesh there with the same default name.
+This happens when the only admin was reinstalled, and `smeg-cli up` has created a new mesh there with the default name.
 """
 
 from __future__ import annotations
@@ -20,29 +20,29 @@ from smeg.problems.tunnels import NO_PEER
 
 
 def handle_mesh_name_conflict(settings: CliSettings, token: str) -> None:
-    """Meshes without other members are left to `up`, which removes or reports them."""
+    """Meshes without other members are skipped: `smeg-cli up` leaves or reports those itself."""
     try:
-        wanted = read_token(token)
+        invitation = read_token(token)
     except LocalError:
-        # The daemon will say what is wrong with the token.
+        # The daemon will report what is wrong with the token.
         return
     for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
-        if mesh.get("name") == wanted.name and mesh["id"] != wanted.mesh and mesh.get("members", 0) > 1:
-            _warn(settings, mesh, wanted)
+        if mesh.get("name") == invitation.name and mesh["id"] != invitation.mesh and mesh.get("members", 0) > 1:
+            _warn_and_offer_to_leave(settings, mesh, invitation)
 
 
-def _warn(settings: CliSettings, mesh: MeshRow, wanted: Token) -> None:
+def _warn_and_offer_to_leave(settings: CliSettings, mesh: MeshRow, invitation: Token) -> None:
     name, short_id = mesh["name"], mesh["id"][:SHORT_ID_LENGTH]
     problems = settings.ask(STATUS({"mesh": mesh["id"]})).get("problems", [])
-    # A node that hears nobody goes on counting the others as alive for a while.
-    is_silent = mesh.get("alive", 0) <= 1 or any(problem["code"] == NO_PEER.code for problem in problems)
-    silent = ", in which no other member answers" if is_silent else ""
+    # An isolated node counts the others as alive for a while, so check its problems too.
+    is_isolated = mesh.get("alive", 0) <= 1 or any(problem["code"] == NO_PEER.code for problem in problems)
+    isolation_note = ", in which no other member answers" if is_isolated else ""
     report("warning", sanitise(
-        f"this machine is already in another mesh called {name} ({short_id}){silent}. The invitation is for a "
-        f"different mesh ({wanted.mesh[:SHORT_ID_LENGTH]}). While this machine is in both, names such as "
+        f"this machine is already in another mesh called {name} ({short_id}){isolation_note}. The invitation is for a "
+        f"different mesh ({invitation.mesh[:SHORT_ID_LENGTH]}). While this machine is in both, names such as "
         f"MEMBER.{name}.smeg do not work"
     ))  # fmt: skip
-    if is_silent and sys.stdin.isatty() and sys.stderr.isatty():
+    if is_isolated and sys.stdin.isatty() and sys.stderr.isatty():
         warn_of_losses(settings, mesh["id"], None, yes=True)
         if confirm(f"Leave the old mesh {name} ({short_id}) first?"):
             keys = settings.ask(LEAVE_MESH({"mesh": mesh["id"]})).get("keys")

@@ -1,11 +1,11 @@
-"""`smeg-cli list-meshes`, `leave-mesh` and `accept-loss`."""
+"""Implements `smeg-cli list-meshes`, `leave-mesh`, and `accept-loss`, which resumes after database damage."""
 
 from __future__ import annotations
 
 import click
 
 from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
-from smeg.cli.output import Cell, Row, cell_text, labelled_fields, short_id, show_fields, show_rows
+from smeg.cli.output import Cell, Row, labelled_fields, short_id, show_fields, show_rows
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
@@ -17,7 +17,6 @@ from smeg.commands.meshes import (
     JoinedMesh,
     LeftMesh,
     MeshList,
-    MeshRow,
 )
 
 
@@ -29,7 +28,7 @@ def list_meshes(settings: CliSettings) -> None:
 
 
 def show_meshes(result: MeshList) -> None:
-    columns: dict[str, Cell[MeshRow]] = {
+    columns: dict[str, Cell[Row]] = {
         "NAME": "name",
         "ID": lambda row: short_id(row, "id"),
         "INTERFACE": "interface",
@@ -87,8 +86,5 @@ def _show_accepted(result: AcceptedLoss) -> None:
 
 
 def show_membership(result: JoinedMesh) -> None:
-    """Print the mesh that this node has just created or joined."""
     mesh: Row = result.get("mesh", {})
-    show_fields(
-        [*((name, cell_text(mesh, name)) for name in ("name", "id")), *labelled_fields(result, "address", "interface")]
-    )
+    show_fields([*labelled_fields(mesh, "name", "id"), *labelled_fields(result, "address", "interface")])

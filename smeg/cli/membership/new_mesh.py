@@ -1,4 +1,4 @@
-"""`smeg-cli new-mesh`: creates a mesh, and gives it an IPv4 network."""
+"""Implements `smeg-cli new-mesh`, which creates a mesh and assigns its IPv4 network."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from smeg.steps.ipv4 import NO_IPV4
 from smeg.steps.new_mesh import create_mesh
 
 
-def _range_or_none(text: str) -> str:
+def _network_or_none(text: str) -> str:
     return text if text == NO_IPV4 else mesh_ipv4_network(text)
 
 
 @click.command("new-mesh")
 @click.argument("name")
-@click.option("--ipv4", type=_range_or_none, metavar="RANGE|none",
+@click.option("--ipv4", type=_network_or_none, metavar="RANGE|none",
               help="The IPv4 network of the members, such as 10.20.0.0/16. Default: an unused network.")  # fmt: skip
 @with_settings
 def new_mesh(settings: CliSettings, name: str, ipv4: str | None) -> None:

@@ -1,4 +1,4 @@
-"""Commands that change how this node presents itself to other members: name, alias, description and services."""
+"""Implements the commands that set how this node appears to other members: name, alias, description and services."""
 
 from __future__ import annotations
 
@@ -16,7 +16,6 @@ from smeg.commands.profile import (
     PUT_ALIAS,
     PUT_DESCRIPTION,
     SET_SERVICE,
-    DeleteServiceRequest,
     OwnService,
     ServiceProtocol,
 )
@@ -46,19 +45,19 @@ def rename(settings: CliSettings, name: str) -> None:
 
 
 def _how_to_rename(settings: CliSettings, old: str, extra: list[str]) -> str:
-    """The hint for `rename OLD NEW`."""
+    """The hint for a user who typed `rename OLD NEW`, depending on what `OLD` is. `given_name` is a DNS record."""
     new = shlex.quote(extra[-1])
     command = f"`smeg-cli rename {new}`"
     try:
-        found = settings.ask(SHOW({"name": old}))
+        details = settings.ask(SHOW({"name": old}))
     except SmegError:
         return f"run {command} on the machine that you want to rename"
-    if found["device"] is not None:
+    if details["device"] is not None:
         remove = f"`smeg-cli device remove {shlex.quote(old)}`"
         return f"a device cannot be renamed: run {remove}, then `smeg-cli device add {new}` for a new file"
-    if found["given_name"] is not None or found["member"] is None:
+    if details["given_name"] is not None or details["member"] is None:
         return f"{old} is a DNS record: run `smeg-cli name add {new} TARGET`, then `smeg-cli name remove {old}`"
-    return f"run {command} {'here' if found['member']['self'] else 'on ' + found['member']['name']}"
+    return f"run {command} {'here' if details['member']['self'] else 'on ' + details['member']['name']}"
 
 
 def _show_renamed(result: Renamed) -> None:
@@ -78,11 +77,10 @@ def put_alias(settings: CliSettings, mesh: str, alias: str) -> None:
     An empty ALIAS ('') removes the alias. An alias has 1 to 63 letters, digits and hyphens. It also works in DNS, as
     ALIAS.MESH.smeg.
     """
-    message = (
-        f"this node is now also called {label_or_text(alias)} in {mesh}"
-        if alias
-        else f"this node no longer has an alias in {mesh}"
-    )
+    if alias:
+        message = f"this node is now also called {label_or_text(alias)} in {mesh}"
+    else:
+        message = f"this node no longer has an alias in {mesh}"
     result = settings.ask(PUT_ALIAS({"mesh": mesh, "alias": alias}))
     show_done(settings, result, message)
     if alias and result.get("replaced") and settings.machine_format is None:
@@ -99,11 +97,10 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
 
     An empty TEXT ('') removes the description. The limit is 256 bytes.
     """
-    message = (
-        f"the members of {mesh} can now see the description"
-        if text
-        else f"this node no longer has a description in {mesh}"
-    )
+    if text:
+        message = f"the members of {mesh} can now see the description"
+    else:
+        message = f"this node no longer has a description in {mesh}"
     show_done(settings, settings.ask(PUT_DESCRIPTION({"mesh": mesh, "description": text})), message)
 
 
@@ -112,9 +109,8 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
 @click.argument("name")
 @click.option("--port", type=BoundedInt(1, 65535), required=True, help="The port of the service.")
 @click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True, help="The protocol of the service.")
-@click.option(
-    "--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for the TXT record; can be repeated."
-)
+@click.option("--text", "texts", multiple=True, metavar="KEY=VALUE",
+              help="An attribute for the TXT record; can be repeated.")  # fmt: skip
 @with_settings
 def set_service(
     settings: CliSettings, mesh: str, name: str, port: int, protocol: ServiceProtocol, texts: tuple[str, ...]
@@ -136,5 +132,5 @@ def set_service(
 @with_settings
 def delete_service(settings: CliSettings, mesh: str, name: str, protocol: ServiceProtocol | None) -> None:
     """Withdraw a service that this node has announced."""
-    arguments: DeleteServiceRequest = {"mesh": mesh, "name": name, "protocol": protocol}
-    show_done(settings, settings.ask(DELETE_SERVICE(arguments)), f"{name.lower()} is no longer announced to {mesh}")
+    result = settings.ask(DELETE_SERVICE({"mesh": mesh, "name": name, "protocol": protocol}))
+    show_done(settings, result, f"{name.lower()} is no longer announced to {mesh}")

@@ -1,4 +1,4 @@
-"""Warns before a mesh loses its last admin or its root key."""
+"""Warns before `evict` or `leave-mesh` removes a mesh's last admin, or its root key (which certifies admins)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from smeg.steps.removal_impact import removal_warnings
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 PAUSE = 5.0
-"""Seconds in which the user can stop the command."""
+"""Seconds in which the user can cancel the command."""
 
 yes_option: Callable[[_F], _F] = click.option(
     "--yes", is_flag=True, help="Do not ask or pause, even if the mesh would lose its last admin or its root key."
@@ -24,10 +24,9 @@ yes_option: Callable[[_F], _F] = click.option(
 
 
 def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool) -> None:
-    """Report what the mesh would lose without `node`, or without this node if that is None.
+    """Report what the mesh would lose without `node`, or without this node if `node` is None.
 
-    At a terminal, the user then has `PAUSE` seconds to stop the command. The user is not asked to confirm, because
-    scripts that were written for earlier releases would not answer.
+    At a terminal, then pause for Ctrl-C. A prompt would hang scripts that were written for earlier releases.
     """
     losses = removal_warnings(settings.ask, mesh, node)
     for loss in losses:

@@ -1,4 +1,4 @@
-"""`smeg-cli rotate-key`: replaces the WireGuard key of this node, and with it its address."""
+"""Implements `smeg-cli rotate-key`, which replaces this node's WireGuard key, and so the address derived from it."""
 
 from __future__ import annotations
 
@@ -38,44 +38,43 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     """
     deadline = time.monotonic() + settings.timeout_or(_TIMEOUT)
     if end_old:
-        ended = settings.ask(ROTATE_KEY({"mesh": mesh, "end_old": True}))
-        _await_end(settings, mesh, ended, deadline)
-        show_done(settings, ended, f"the old address {ended.get('former')} no longer works in {ended.get('mesh')}")
+        rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "end_old": True}))
+        _await_old_key_revoked(settings, mesh, rotation, deadline)
+        message = f"the old address {rotation.get('former')} no longer works in {rotation.get('mesh')}"
+        show_done(settings, rotation, message)
         return 0
-    # With the new key the mesh starts again, and has to find out anew which members are offline.
+    # Choose the members first: the rotation restarts the mesh, which resets its failure detector.
     members = dict(list(_members_not_offline(settings, mesh).items())[:MAX_PINGED])
-    answer = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
-    _await_new_address(settings, answer, deadline)
-    reached, silent = _ping_members(settings, mesh, members, str(answer.get("address")), deadline)
-    # Ask again, because the first row may still have had the old port.
-    row = _await_new_address(settings, answer, deadline)
+    rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
+    _await_new_address(settings, rotation, deadline)
+    reached, unreachable = _ping_members(settings, mesh, members, str(rotation.get("address")), deadline)
+    # Fetch the row again, because right after the change it may still have had the old port.
+    row = _await_new_address(settings, rotation, deadline)
     details = {name: row.get(name) for name in ("interface", "port", "role")}
-    settings.show(
-        {**answer, **details, "reached": reached, "silent": silent}, lambda _: _show_rotation(answer, row, silent)
-    )
-    return UNHEALTHY if silent and not reached else 0
+    result = {**rotation, **details, "reached": reached, "silent": unreachable}
+    settings.show(result, lambda _: _show_rotation(rotation, row, unreachable))
+    return UNHEALTHY if unreachable and not reached else 0
 
 
-def _await_new_address(settings: CliSettings, answer: Rotated, deadline: float) -> MeshRow:
-    """Wait until this node has its new address. Returns the mesh's row of `list-meshes`. Raises `LocalError`."""
+def _await_new_address(settings: CliSettings, rotation: Rotated, deadline: float) -> MeshRow:
+    """Wait until this node has its new address. Returns the mesh's row in `list-meshes`. Raises `LocalError`."""
     for _ in poll_until(deadline):
         for row in settings.ask(LIST_MESHES({})).get("meshes", []):
-            if row.get("address") == answer.get("address"):
+            if row.get("address") == rotation.get("address"):
                 return row
-    message = f"{answer.get('signer')} has not signed the new key yet"
+    message = f"{rotation.get('signer')} has not signed the new key yet"
     raise LocalError("not-signed", message, "the key changes once it is signed; run this again to wait for it")
 
 
-def _await_end(settings: CliSettings, mesh: str, answer: Rotated, deadline: float) -> None:
+def _await_old_key_revoked(settings: CliSettings, mesh: str, rotation: Rotated, deadline: float) -> None:
     """Wait until this node has a certificate without its old key. Raises `LocalError`."""
     for _ in poll_until(deadline):
         rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
         if not any(row.get("self") is True and "former_address" in row for row in rows):
             return
-    message = f"{answer.get('signer')} has not signed the revocation of the old key yet"
-    raise LocalError(
-        "not-signed", message, "the old key stops working once that is signed; run this again to wait for it"
-    )
+    message = f"{rotation.get('signer')} has not signed the revocation of the old key yet"
+    hint = "the old key stops working once that is signed; run this again to wait for it"
+    raise LocalError("not-signed", message, hint)
 
 
 def _members_not_offline(settings: CliSettings, mesh: str) -> dict[str, str]:
@@ -88,18 +87,18 @@ def _members_not_offline(settings: CliSettings, mesh: str) -> dict[str, str]:
 def _ping_members(
     settings: CliSettings, mesh: str, members: dict[str, str], source: str, deadline: float
 ) -> tuple[list[str], list[str]]:
-    """Ping these members until each has answered or is offline. Returns the names that answered, and the others."""
-    silent = members
+    """Ping from `source` until each member has replied or is offline. Returns the names that replied, and the rest."""
+    unreachable = members
     reached: list[str] = []
     for _ in poll_until(deadline):
-        reached += ping_all(silent, _PING_TIMEOUT_SECONDS, source)
-        silent = {name: address for name, address in silent.items() if name not in reached}
-        if not silent or silent.keys().isdisjoint(_members_not_offline(settings, mesh)):
+        reached += ping_all(unreachable, _PING_TIMEOUT_SECONDS, source)
+        unreachable = {name: address for name, address in unreachable.items() if name not in reached}
+        if not unreachable or unreachable.keys().isdisjoint(_members_not_offline(settings, mesh)):
             break
-    return reached, list(silent)
+    return reached, list(unreachable)
 
 
-def _show_rotation(result: Rotated, row: MeshRow, silent: list[str]) -> None:
+def _show_rotation(result: Rotated, row: MeshRow, unreachable: list[str]) -> None:
     report("done", f"this node is at {result.get('address')} in {result.get('mesh')}")
     if overlap := int(result.get("overlap") or 0):
         until = local_time(int(time.time()) + overlap)
@@ -110,5 +109,5 @@ def _show_rotation(result: Rotated, row: MeshRow, silent: list[str]) -> None:
     report("note", note)
     if old := result.get("only_new"):
         report("note", f"older versions of smegmesh do not reach the old address any more: {', '.join(old)}")
-    if silent:
-        report("silent", f"{', '.join(silent)} did not answer; run `smeg-cli doctor` to find out why")
+    if unreachable:
+        report("silent", f"{', '.join(unreachable)} did not answer; run `smeg-cli doctor` to find out why")

@@ -1,7 +1,7 @@
-"""Keeps the token of a short code while the join has not worked, so that the same command can be typed again.
+"""Caches the join token that a short code was exchanged for, so that a failed join can be retried with the same code.
 
-A code can be exchanged only once, and the exchange uses another port than the join. The token is kept in a private
-folder of the user who runs the command. The daemon's folders are not used, because root must not trust them.
+A code can be exchanged only once, and the join can fail afterwards because it uses another port. The cache is in a
+private folder of the invoking user. It is not in the daemon's folders, whose contents root must not trust.
 """
 
 from __future__ import annotations
@@ -26,46 +26,48 @@ from smeg.local.codes.short_codes import Code
 from smeg.steps.inviting import CODE_TOKEN_SECONDS
 from smeg.steps.joining import join_arguments
 
-_PASSING = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping", "daemon-not-running")
-"""The codes of the errors after which the same token may work."""
+_TRANSIENT_CODES = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping", "daemon-not-running")
+"""The errors after which the same token may still work."""
 
 
 def join_request_for(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
-    """The arguments of `join-mesh`. A code is exchanged unless its token was kept. Raises `SmegError`."""
+    """The request for `join-mesh`. A code is exchanged for its token, unless that is cached. Raises `SmegError`."""
     if isinstance(invitation, Code):
         with suppress(OSError, ValueError, LookupError, LocalError):
-            path = _file_of(invitation)
+            path = _cache_file(invitation)
             if path.exists() and not _has_expired(path):
                 ensure_private_folder(path.parent)
-                kept = orjson.loads(path.read_bytes())
-                return {"token": kept["token"], "given_at": kept["given_at"]}
+                cached = orjson.loads(path.read_bytes())
+                return {"token": cached["token"], "given_at": cached["given_at"]}
     return join_arguments(ask, invitation)
 
 
 @contextmanager
 def caching_token_on_failure(invitation: str | Code, arguments: JoinMeshRequest) -> Iterator[None]:
-    """Keep the token if the block is interrupted, or fails for a reason that may pass."""
+    """Cache the token if the block is interrupted or fails with a transient error. Other errors remove it."""
     try:
         yield
     except LocalError as error:
         problem = error.problem
-        if problem.code not in _PASSING:
+        if problem.code not in _TRANSIENT_CODES:
             remove_cached_token(invitation)
-        elif try_cache_token(invitation, arguments):
-            hint = f"{problem.hint}. Then run the same command again: on this machine the code works for an hour"
-            raise LocalError(problem.code, problem.message, hint) from None
-        raise
+            raise
+        is_cached = try_cache_token(invitation, arguments)
+        if not is_cached:
+            raise
+        hint = f"{problem.hint}. Then run the same command again: on this machine the code works for an hour"
+        raise LocalError(problem.code, problem.message, hint) from None
     except (KeyboardInterrupt, click.Abort):
         try_cache_token(invitation, arguments)
         raise
 
 
 def try_cache_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
-    """Returns whether the token is kept. Only the token of a code is, because the user has any other token."""
+    """Returns whether the token is cached. Only the token of a code is, because the user still has any other token."""
     if not isinstance(invitation, Code):
         return False
     try:
-        path = _file_of(invitation)
+        path = _cache_file(invitation)
         ensure_private_folder(path.parent)
         for expired in filter(_has_expired, path.parent.iterdir()):
             expired.unlink()
@@ -80,9 +82,9 @@ def try_cache_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
 def remove_cached_token(invitation: str | Code) -> None:
     if not isinstance(invitation, Code):
         return
-    # A user without a home folder cannot have kept a token.
+    # A user without a home folder cannot have a cached token.
     with suppress(LocalError):
-        path = _file_of(invitation)
+        path = _cache_file(invitation)
         try:
             if os.path.lexists(path):
                 path.unlink()
@@ -90,8 +92,8 @@ def remove_cached_token(invitation: str | Code) -> None:
             report("warning", f"the token of this code cannot be deleted from {path}: {error.strerror}")
 
 
-def _file_of(code: Code) -> Path:
-    """Raises `LocalError` (`no-home`)."""
+def _cache_file(code: Code) -> Path:
+    """Named by a hash of the code. Raises `LocalError` if the user has no home folder."""
     _, runtime_folder = default_folders(os.geteuid() == 0, os.environ)
     return (
         append_suffix(runtime_folder, "-codes")

@@ -1,4 +1,4 @@
-"""`smeg-cli ip` and `show`: the address of one member, device or given name, and all else that is known about it."""
+"""Implements `smeg-cli ip` and `show`, which print the address or the details of a member, device or DNS record."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from smeg.commands.names import NameRow
 from smeg.errors import LocalError
 
 Fields = Mapping[str, str | None]
-_NAME_STATES = {
+_RECORD_STATES = {
     "active": "resolves",
     "not-accepted": "its domain is not accepted",
     "needs-dns": "does not resolve: it needs DNS, but this host uses only a hosts file",
@@ -47,10 +47,10 @@ def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool
     """
     if only_ipv4 and only_ipv6:
         raise click.UsageError("give either -4 or -6")
-    found = settings.ask(SHOW({"name": name, "mesh": mesh}))
-    if problem := found.get("problem"):
+    details = settings.ask(SHOW({"name": name, "mesh": mesh}))
+    if problem := details.get("problem"):
         raise LocalError(problem["code"], problem["message"], problem["hint"])
-    address = (None if only_ipv6 else found["ipv4"]) or (None if only_ipv4 else found["address"])
+    address = (None if only_ipv6 else details["ipv4"]) or (None if only_ipv4 else details["address"])
     if address is None:
         kind = "IPv4 address" if only_ipv4 else "IPv6 address"
         command = f"smeg-cli show {shlex.quote(name)}" if name else "smeg-cli show"
@@ -70,38 +70,41 @@ def show(settings: CliSettings, name: str | None, mesh: str | None) -> None:
     settings.show(settings.ask(SHOW({"name": name, "mesh": mesh})), show_details)
 
 
-def show_details(found: Details) -> None:
-    given, row, problem = found["given_name"], found["member"] or found["device"], found["problem"]
+def show_details(details: Details) -> None:
+    record, row, problem = details["given_name"], details["member"] or details["device"], details["problem"]
     fields = {
-        **(_name_fields(given) if given else {}),
+        **(_record_fields(record) if record else {}),
         **({"name": row["name"], "dns name": row.get("dns_name"), "state": presence_text(row)} if row else {}),
-        "mesh": found["mesh"]["name"],
-        "ipv4": found["ipv4"],
-        "ipv6": found["address"],
+        "mesh": details["mesh"]["name"],
+        "ipv4": details["ipv4"],
+        "ipv6": details["address"],
         "no address": f"{problem['message']}; {problem['hint']}" if problem else None,
-        "dns records": ", ".join(found["names"]),
-        **(_member_fields(found["member"]) if found["member"] else {}),
-        **(_device_fields(found["device"]) if found["device"] else {}),
+        "dns records": ", ".join(details["names"]),
+        **(_member_fields(details["member"]) if details["member"] else {}),
+        **(_device_fields(details["device"]) if details["device"] else {}),
         **(_tunnel_fields(row) if row else {}),
     }
     show_fields((label, value) for label, value in fields.items() if value)
 
 
-def _name_fields(row: NameRow) -> Fields:
+def _record_fields(row: NameRow) -> Fields:
     site = f" at {row['site']}" if row["site"] else ""
     return {
         "dns record": row["name"],
         "points to": None if row["forwarded"] else row["target"] + site,
         "forwarded to": " and ".join(row["servers"]) + site if row["forwarded"] else None,
-        "on this host": _NAME_STATES.get(row["state"], row["state"]),
+        "on this host": _RECORD_STATES.get(row["state"], row["state"]),
     }
 
 
 def _member_fields(row: MemberRow) -> Fields:
     former = f"{row['former_address']} until {local_time(row.get('former_until'))}" if "former_address" in row else None
     services = (f"{each['name']} {each['port']}/{each['protocol']}" for each in row["services"])
-    marks = (("this machine", row["self"]), ("leader", row["leader"]), ("ephemeral", row["ephemeral"]))
-    rights = [*(["be an exit node"] if row["rights"]["exit"] else []), *map(_sharing_right, row["rights"]["prefixes"])]
+    flags = (("this machine", row["self"]), ("leader", row["leader"]), ("ephemeral", row["ephemeral"]))
+    permissions = [
+        *(["be an exit node"] if row["rights"]["exit"] else []),
+        *map(_share_permission, row["rights"]["prefixes"]),
+    ]
     return {
         "former address": former,
         "alias": row["alias"],
@@ -110,9 +113,9 @@ def _member_fields(row: MemberRow) -> Fields:
         "services": ", ".join(services),
         "shares": ", ".join(row["shares"]),
         "offers": "an exit node" if row["exit"] else None,
-        "may": ", ".join(rights),
+        "may": ", ".join(permissions),
         "role": f"{row['role']}: {row['role_reason']}" if row["role_reason"] else row["role"],
-        "is": ", ".join(mark for mark, applies in marks if applies),
+        "is": ", ".join(flag for flag, applies in flags if applies),
         **path_fields(row),
         "endpoints": " ".join(row["endpoints"]),
         "version": row["version"],
@@ -121,7 +124,7 @@ def _member_fields(row: MemberRow) -> Fields:
     }
 
 
-def _sharing_right(prefix: str) -> str:
+def _share_permission(prefix: str) -> str:
     return "share any subnet" if prefix == "::/0" else f"share {prefix}"
 
 

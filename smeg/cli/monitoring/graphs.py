@@ -1,4 +1,4 @@
-"""`smeg-cli get-graph`: draws the meshes of this node as a picture, or as text in a graph language."""
+"""Implements `smeg-cli get-graph`, which renders this node's meshes as an image, or as DOT or Mermaid text."""
 
 from __future__ import annotations
 

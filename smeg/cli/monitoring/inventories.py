@@ -1,4 +1,4 @@
-"""`smeg-cli inventory` and `targets`: the members of a mesh for Ansible and for Prometheus."""
+"""Implements `smeg-cli inventory` and `targets`, which export a mesh's members for Ansible and for Prometheus."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
     Each tag is a group, such as tag_web. Offline members are included; the group state_alive has only those that are
     online. The output is an inventory file in YAML, unless you give --list.
     """
-    listed = fleets.inventory(settings.ask, mesh)
+    hosts = fleets.inventory(settings.ask, mesh)
     if as_script:
-        write_json(listed)
+        write_json(hosts)
     else:
-        (write_json if settings.machine_format == "json" else write_yaml)(fleets.as_inventory_file(listed))
+        (write_json if settings.machine_format == "json" else write_yaml)(fleets.as_inventory_file(hosts))
 
 
 @click.command()

@@ -1,6 +1,6 @@
-"""`smeg-cli members`: the table of members, and of the devices behind them.
+"""Implements `smeg-cli members`, which prints a table of a mesh's members and devices (`devices` in the JSON).
 
-`_MEMBER_COLUMNS` has all columns. The daemon computes their values in `smeg/answers/members/rows.py`.
+It also formats the state of a member and the path to it for `show`, `why` and `ping`.
 """
 
 from __future__ import annotations
@@ -34,16 +34,16 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS, DeviceRow, MemberList, MemberRow, MemberState, PathFields
 
 STATES = get_args(MemberState)
-_CHOICES = ("online", "offline", "disabled", *STATES)
-_NOTABLE_LOSS = 0.01
-_ROOMY_WIDTH = 72
-"""A narrower terminal gets the time of an offline member without the words "last seen"."""
+_STATE_CHOICES = ("online", "offline", "disabled", *STATES)
+_MIN_LOSS_SHOWN = 0.01
+_MIN_WIDE_COLUMNS = 72
+"""On a narrower terminal, the words "last seen" are omitted."""
 
 
 @click.command()
 @mesh_argument
-@click.option("--state", "states", type=one_of(_CHOICES), multiple=True, metavar="STATE",
-              help=f"Show only members in this state: {', '.join(_CHOICES)}. Can be repeated.")  # fmt: skip
+@click.option("--state", "states", type=one_of(_STATE_CHOICES), multiple=True, metavar="STATE",
+              help=f"Show only members in this state: {', '.join(_STATE_CHOICES)}. Can be repeated.")  # fmt: skip
 @click.option("--wide", is_flag=True, help="Show all columns, also on a terminal.")
 @with_settings
 def members(settings: CliSettings, mesh: str, states: tuple[str, ...], wide: bool) -> None:
@@ -59,6 +59,7 @@ def members(settings: CliSettings, mesh: str, states: tuple[str, ...], wide: boo
 
 
 def _members_in(settings: CliSettings, mesh: str, states: Sequence[str]) -> MemberList:
+    """The daemon filters only by `STATES`. Filtering by presence (online, offline, disabled) is done here."""
     if states and set(states) <= set(STATES):
         return settings.ask(MEMBERS({"mesh": mesh, "state": cast("list[MemberState]", list(states))}))
     result = settings.ask(MEMBERS({"mesh": mesh}))
@@ -69,7 +70,7 @@ def _members_in(settings: CliSettings, mesh: str, states: Sequence[str]) -> Memb
 
 
 def _show_overview(result: MemberList) -> None:
-    """One line for each member and device. An offline member has no path, so its state may take that column, too."""
+    """Print one line per member and device. STATE and PATH share a cell, so an offline member's state can use both."""
     paths: list[tuple[MemberRow | DeviceRow, str]] = [
         *((row, _short_path(row)) for row in result.get("members", [])),
         *((row, f"via {cell_text(row, 'via')}") for row in result.get("statics", [])),
@@ -79,26 +80,28 @@ def _show_overview(result: MemberList) -> None:
         return
     paths.sort(key=lambda each: cell_text(each[0], "name"))
     address = "ipv4" if any(row.get("ipv4") for row, _ in paths) else "address"
-    is_roomy = terminal_width() >= _ROOMY_WIDTH
-    states = [presence_text(row, is_roomy) for row, _ in paths]
+    is_wide = terminal_width() >= _MIN_WIDE_COLUMNS
+    states = [presence_text(row, is_wide) for row, _ in paths]
+    # The long states, such as "offline, last seen 2 h ago", do not widen the column.
     width = max(len(state) for state in ("STATE", *states) if "," not in state)
     heading = f"{'STATE':{width}}  PATH"
     lines = [
         [
-            cell_text(row, "name") + ("" if "node" in row else " (device)"),
+            cell_text(row, "name") + ("" if "node" in row else " (device)"),  # Only members have a node id.
             cell_text(row, address),
             state if row.get("presence") in ("offline", "disabled") else f"{state:{width}}  {path}".rstrip(),
             _tags(row),
         ]
         for (row, path), state in zip(paths, states, strict=True)
     ]
-    steps = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_roomy else 17), ("NAME", 12),
+    # Until the table fits, these columns are truncated in turn, at most down to these widths.
+    steps = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_wide else 17), ("NAME", 12),
              ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
     show_truncated_table(["NAME", address.upper(), heading, "TAGS"], lines, steps)
 
 
 def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
-    """Whether a member or a device is online, or what keeps an online member from working."""
+    """Whether a member or device is online or, for an online member that does not work, the reason."""
     presence, condition = row.get("presence"), row.get("condition")
     if presence == "offline" and (last_seen := row.get("last_seen")):
         return f"offline, {'last seen ' if in_full else ''}{rough_duration(time.time() - last_seen)} ago"
@@ -111,7 +114,9 @@ def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
 
 
 def _short_path(row: MemberRow) -> str:
-    return "this machine" if row.get("self") else " ".join(_path_words(row)) if "path" in row else relay_names(row)
+    if row.get("self"):
+        return "this machine"
+    return " ".join(_path_words(row)) if "path" in row else relay_names(row)
 
 
 def _tags(row: MemberRow | DeviceRow) -> str:
@@ -119,27 +124,27 @@ def _tags(row: MemberRow | DeviceRow) -> str:
 
 
 def _state(row: MemberRow | DeviceRow) -> str:
-    """Scripts get the states that they know from earlier releases."""
+    """In a pipe, the state keeps its name from earlier releases, for scripts."""
     return presence_text(row) if sys.stdout.isatty() else cell_text(row, "state")
 
 
 def show_members(result: MemberList) -> None:
-    """All columns."""
+    """Print the table with all columns."""
     rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
     if rows:
-        empty = {title for title, field in _RARE_COLUMNS.items() if not any(row.get(field) for row in rows)}
+        empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}
         show_rows_unwrapped(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
     else:
         click.echo("no members", err=True)
     if remarks := [sanitise(remark) for remark in _remarks(rows)]:
         print_message("\n" + "\n".join(remarks))
-    if statics := result.get("statics", []):
+    if devices := result.get("statics", []):
         click.echo()
-        show_rows_unwrapped(statics, _STATIC_CLIENT_COLUMNS)
+        show_rows_unwrapped(devices, _DEVICE_COLUMNS)
 
 
 def _remarks(rows: Sequence[MemberRow]) -> Iterator[str]:
-    """Remarks on members, for values that are too rare for a column."""
+    """Footnotes for values that are too rare for a column."""
     clients = [row for row in rows if row.get("role") == "client" and row.get("role_reason")]
     for reason in sorted({cell_text(row, "role_reason") for row in clients}):
         names = names_of(row for row in clients if cell_text(row, "role_reason") == reason)
@@ -151,13 +156,11 @@ def _remarks(rows: Sequence[MemberRow]) -> Iterator[str]:
 
 
 def _admitted_by(row: MemberRow) -> str:
-    """The name of the member that admitted this one."""
     admitter = row.get("admitted_by")
     return cell_text(admitter, "name") if isinstance(admitter, Mapping) else ""
 
 
 def _preshared_key_age(row: MemberRow) -> str:
-    """The age of the preshared key of the tunnel with a member; empty if it has none."""
     if row.get("preshared_key") in (None, "none"):
         return ""
     return ago(row["preshared_key_age"]) if "preshared_key_age" in row else "yes"
@@ -171,26 +174,26 @@ def _path_words(row: PathFields) -> list[str]:
     return [path, row["relay"]] if row.get("relay") else [path]
 
 
-def _timed_path(row: PathFields) -> str:
+def _path_with_rtt(row: PathFields) -> str:
     words, round_trip = _path_words(row), row.get("round_trip_ms")
     return " ".join([*words, f"{round_trip:.3g} ms"] if words and isinstance(round_trip, int | float) else words)
 
 
 def _loss(row: PathFields) -> str:
     loss = row.get("loss")
-    return f"{loss:.0%}" if _path_words(row) and isinstance(loss, int | float) and loss >= _NOTABLE_LOSS else ""
+    return f"{loss:.0%}" if _path_words(row) and isinstance(loss, int | float) and loss >= _MIN_LOSS_SHOWN else ""
 
 
 def path_text(row: PathFields) -> str:
     """The path to a member, with its round-trip time and packet loss."""
-    return f"{_timed_path(row)} {_loss(row)} lost" if _loss(row) else _timed_path(row)
+    return f"{_path_with_rtt(row)} {_loss(row)} lost" if _loss(row) else _path_with_rtt(row)
 
 
 def path_fields(row: PathFields) -> dict[str, str]:
-    """All about the path to a member, by label. Unknown values are empty."""
+    """The details of the path to a member, by label. Unknown values are empty."""
     age, size = row.get("path_age", row.get("silent")), row.get("packet_size")
     return {
-        "path": _timed_path(row),
+        "path": _path_with_rtt(row),
         "lost earlier": _loss(row) and f"{_loss(row)} of the test pings that smeg-node sent recently",
         "reason": _reason_text(str(row.get("reason") or "")),
         "since": "" if age is None else ago(age),
@@ -200,13 +203,12 @@ def path_fields(row: PathFields) -> dict[str, str]:
 
 
 def _reason_text(reason: str) -> str:
-    """Beside the details of another member, "this node" would seem to mean that member."""
+    """Reword the daemon's reason: among the details of another member, "this node" would seem to mean that member."""
     text = reason.replace("this node is a client", "the local machine is a client")
     return f"{text}; a direct path is tried only when there is traffic" if reason.endswith(" is a client") else text
 
 
 def _preshared_key_text(row: PathFields) -> str:
-    """The state of the preshared key of the tunnel with a member."""
     state, age = row.get("preshared_key"), row.get("preshared_key_age")
     if state in (None, "none"):
         reason = row.get("preshared_key_reason")
@@ -237,9 +239,9 @@ _MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
     "DEAD SINCE": lambda row: local_time(row.get("dead_since")),
     "TAGS": _tags,
 }
-_RARE_COLUMNS = {"ALIAS": "alias", "IPV4": "ipv4", "VERSION": "version", "DEAD SINCE": "dead_since"}
-"""The columns that are left out if no member has their field."""
-_STATIC_CLIENT_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
+_OPTIONAL_COLUMNS = {"ALIAS": "alias", "IPV4": "ipv4", "VERSION": "version", "DEAD SINCE": "dead_since"}
+"""The columns that are omitted if no member has a value in the given field."""
+_DEVICE_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "DEVICE": "name",
     "ADDRESS": "address",
     "STATE": _state,

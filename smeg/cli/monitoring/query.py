@@ -1,6 +1,6 @@
-"""`smeg-cli query-mesh`: evaluates a JMESPath expression over the members of a mesh.
+"""Implements `smeg-cli query-mesh`, which evaluates a JMESPath expression over the members of a mesh.
 
-The daemon sends all members, and the expression is evaluated here, so that no query can keep the daemon busy.
+The expression is evaluated here and not in the daemon, so that an expensive query cannot stall the daemon.
 """
 
 from __future__ import annotations

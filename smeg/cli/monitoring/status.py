@@ -1,8 +1,4 @@
-"""`smeg-cli status`, `metrics` and `reload`: the commands that are about the daemon as a whole.
-
-The daemon finds the problems and notes of `status` in `smeg/answers/status/problems.py` and
-`smeg/answers/status/notes.py`.
-"""
+"""Implements `smeg-cli status`, `metrics` and `reload`, the commands about the daemon as a whole."""
 
 from __future__ import annotations
 
@@ -30,8 +26,8 @@ from smeg.commands.meshes import MeshRow
 from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, ExitStatus, GossipStatus, Reloaded, Status
 from smeg.errors import LocalError
 
-_EXIT = "::/0"
-_ADDRESSES = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
+_EXIT_PREFIX = "::/0"
+_ADDRESS_FIELDS = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
 
 
 @click.command()
@@ -49,13 +45,13 @@ def status(settings: CliSettings, mesh: str | None) -> int:
         result = settings.ask(STATUS({"mesh": mesh}))
     except LocalError as error:
         if error.problem.code in (*DAEMON_ABSENT, "down"):
-            # This module loads pyroute2, which takes longer than everything else in this command.
+            # Imported late: it loads pyroute2, which takes longer than the rest of this command.
             from smeg.cli.network.kill_switch import warn_if_blocked
 
             warn_if_blocked()
         raise
     if settings.machine_format is not None and result.get("problems"):
-        # Only an unhealthy node needs the catalogue of problems.
+        # Imported late: it loads the catalogue of problems, which only an unhealthy node needs.
         from smeg.steps.upgrade_status import separate_newly_checked_problems
 
         result = separate_newly_checked_problems(result)
@@ -64,14 +60,14 @@ def status(settings: CliSettings, mesh: str | None) -> int:
 
 
 def show_status(result: Status) -> None:
-    """A terminal gets the everyday facts first. A pipe keeps the lines and the table of earlier releases in order."""
+    """A terminal gets the mesh fields first. A pipe keeps the order and the table of earlier releases, for scripts."""
     is_terminal = sys.stdout.isatty()
     head = [("state", "healthy" if result.get("healthy") is True else "not healthy"), *labelled_fields(result, "name")]
-    everyday, daemon = list(_everyday_fields(result, is_terminal)), list(_daemon_fields(result, is_terminal))
-    show_fields([*head, *everyday, *daemon] if is_terminal else [*head, *daemon, *everyday])
+    mesh_fields, daemon_fields = list(_mesh_fields(result, is_terminal)), list(_daemon_fields(result, is_terminal))
+    show_fields([*head, *mesh_fields, *daemon_fields] if is_terminal else [*head, *daemon_fields, *mesh_fields])
     problems, notes = result.get("problems", []), result.get("notes", [])
-    for found, label, colour in ((problems, "problem", "red"), (notes, "note", "yellow")):
-        for problem in found:
+    for entries, label, colour in ((problems, "problem", "red"), (notes, "note", "yellow")):
+        for problem in entries:
             code = f" [{problem['code']}]" if problem.get("code") else ""
             print_labelled(label, cell_text(problem, "message") + code, colour)
             if problem.get("hint"):
@@ -96,27 +92,27 @@ def show_status(result: Status) -> None:
         show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
 
 
-def _everyday_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
-    """No label is longer than `version`, because scripts may count on the column in which the values begin."""
+def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
+    """No label may be longer than `version`, because scripts may rely on the column in which the values start."""
     meshes = result.get("meshes", [])
     if not meshes:
         yield "mesh", "none"
     for row in meshes:
         state, name = cell_text(row, "state"), cell_text(row, "name")
         yield "mesh", name if state == "active" else f"{name} ({state})"
-        yield from ((label, cell_text(row, field)) for label, field in _ADDRESSES.items() if row.get(field))
+        yield from ((label, cell_text(row, field)) for label, field in _ADDRESS_FIELDS.items() if row.get(field))
         if row.get("members"):
             yield "online", _online_text(row)
         if is_terminal and row.get("admins"):
             # While an admin is online, the daemon leaves out those that are offline.
             yield "admin", f"{', '.join(row['admins'])} (`smeg-cli admin list {name}` lists all)"
-    # An older daemon does not say whether it uses an exit.
+    # An older daemon does not say whether it uses an exit node.
     if "exit" in result:
         yield "exit", _exit_text(result["exit"])
-    for offer in result.get("offers", []):
-        network = cell_text(offer, "network")
-        label, text = ("offers", "an exit node") if network == _EXIT else ("shares", network)
-        yield label, text if offer.get("active") else f"{text} (not available to the members now)"
+    for advertised in result.get("offers", []):
+        network = cell_text(advertised, "network")
+        label, text = ("offers", "an exit node") if network == _EXIT_PREFIX else ("shares", network)
+        yield label, text if advertised.get("active") else f"{text} (not available to the members now)"
 
 
 def _online_text(mesh: MeshRow) -> str:
@@ -146,19 +142,13 @@ def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str
         yield "names", _dns_text(dns)
     for row in result.get("meshes", []):
         if row.get("role_reason"):
-            yield "role", _role_text(row)
+            yield "role", f"{cell_text(row, 'role')} in {cell_text(row, 'name')}: {cell_text(row, 'role_reason')}"
         if is_terminal and row.get("via"):
             yield "via", f"{relay_names(row)} in {cell_text(row, 'name')}"
 
 
-def _role_text(mesh: MeshRow) -> str:
-    """The role of this node in a mesh, and the reason for it."""
-    return f"{cell_text(mesh, 'role')} in {cell_text(mesh, 'name')}: {cell_text(mesh, 'role_reason')}"
-
-
 def _gossip_text(gossip: GossipStatus) -> str:
-    """The port and the number of connections. Dropped messages are only in the metrics, because most of them do not
-    indicate a problem."""
+    """Omits dropped messages, which are mostly harmless. The metrics have them."""
     count = cell_text(gossip, "connections")
     noun = "connection" if count == "1" else "connections"
     return f"port {cell_text(gossip, 'port')}, {count} {noun}"

@@ -1,7 +1,6 @@
-"""`smeg-cli watch`: prints events as they happen, one on each line.
+"""Implements `smeg-cli watch`, which prints the daemon's events as they happen, one per line.
 
-The command polls the daemon, so the daemon keeps no list of watchers, and none can block it. While the daemon restarts,
-the command waits.
+It polls, also across a restart of the daemon. So the daemon tracks no subscribers, and a slow one cannot block it.
 """
 
 from __future__ import annotations
@@ -32,9 +31,8 @@ _COLOURS = {
 @click.option("--last", type=BoundedInt(0, 4096), default=0, show_default=True, metavar="N",
               help="Start with the last N events.")  # fmt: skip
 @click.option("--count", type=BoundedInt(1), metavar="N", help="Stop after N events.")
-@click.option(
-    "--every", type=seconds, default="0.5", show_default=True, metavar="TIME", help="How often to poll for new events."
-)
+@click.option("--every", type=seconds, default="0.5", show_default=True, metavar="TIME",
+              help="How often to poll for new events.")  # fmt: skip
 @with_settings
 def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None, every: float) -> None:
     """Show events as they happen, until you press Ctrl-C.
@@ -47,9 +45,9 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
     was_gone = False
     while True:
         try:
-            answer = settings.ask(EVENTS(arguments))
+            response = settings.ask(EVENTS(arguments))
         except LocalError as error:
-            # Wait only for a daemon that has answered before.
+            # Wait only for a daemon that has responded before, which is when `since` is set.
             if error.problem.code not in _DAEMON_GONE or "since" not in arguments:
                 raise
             if not was_gone:
@@ -58,14 +56,14 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
             time.sleep(every)
             continue
         was_gone = False
-        if answer.get("missed"):
-            report("missed", f"{answer['missed']} older events are no longer available")
-        for event in answer.get("events", []):
+        if response.get("missed"):
+            report("missed", f"{response['missed']} older events are no longer available")
+        for event in response.get("events", []):
             _show(settings, event)
             shown += 1
             if shown == count:
                 return
-        arguments = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
+        arguments = {"mesh": mesh, "run": response.get("run"), "since": response.get("next")}
         time.sleep(every)
 
 

@@ -1,4 +1,7 @@
-"""`smeg-cli device`: adds, lists, changes and removes phones and other devices that have WireGuard but no daemon."""
+"""Implements `smeg-cli device`, which manages phones and other plain WireGuard clients that run no daemon.
+
+A device's "file" is its wg-quick configuration. An optional second file connects to a backup peer (`--spare`).
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ _F = TypeVar("_F", bound=Callable[..., None])
 
 
 class _Expiry(Duration):
-    """A duration, or a value from the column EXPIRES: a local time, or `never`. The result for `never` is `NEVER`."""
+    """A duration, or a value as `device list` prints it: a local time, or `never`, which is converted to `NEVER`."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         text = str(value).strip()
@@ -109,7 +112,7 @@ def add(settings: CliSettings, **options: Any) -> None:
 
     The device can reach members by name, shared subnets and bridged meshes. `smeg-cli device remove NAME` removes it.
     """
-    _hand_over(settings, False, **options)
+    _issue_files(settings, is_renewal=False, **options)
 
 
 @devices_group.command()
@@ -129,109 +132,115 @@ def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: A
         raise click.UsageError("give either --spare or --no-spare")
     options["name"] = own_device_name(settings.ask, options["mesh"], options["name"])
     if spare is None and not no_spare:
-        present = settings.ask(PREPARE_DEVICE({"mesh": options["mesh"], "name": options["name"], "renew": True}))
-        spare = present["spare_id"] or None
-    _hand_over(settings, True, spare="" if no_spare else spare, **options)
+        current = settings.ask(PREPARE_DEVICE({"mesh": options["mesh"], "name": options["name"], "renew": True}))
+        spare = current["spare_id"] or None
+    _issue_files(settings, is_renewal=True, spare="" if no_spare else spare, **options)
 
 
-def _hand_over(
-    settings: CliSettings, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **options: object
+def _issue_files(
+    settings: CliSettings, *, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **rest: object
 ) -> None:
-    """Make the files of a device, and show or write them. The other `options` are named as in `DeviceOptions`."""
-    if options["expires"] == NEVER:
-        options |= {"expires": None, "never_expires": True}
-    wishes = msgspec.convert({name: value for name, value in options.items() if value not in (None, ())}, DeviceOptions)
+    """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
+    options = _device_options(rest)
+    has_backup, is_for_user = bool(options.get("spare")), settings.machine_format is None
+    prints_files = output is None and is_for_user
     if qr and public_key is not None:
-        raise click.UsageError(
-            "the WireGuard apps cannot import a QR code without a private key: leave out --qr or --public-key"
-        )
-    has_file, has_spare = output is not None or settings.machine_format is not None, bool(wishes.get("spare"))
-    if has_spare and not (has_file or qr or sys.stdout.isatty()):
-        raise click.UsageError(
-            "a spare peer means two files, which do not fit into one pipe: add --output FILE or --qr"
-        )
-    shows_codes = qr or (not has_file and public_key is None and sys.stdout.isatty())
-    paths = [] if output is None else [output, _spare_path(output)] if has_spare else [output]
-    shown: list[str] = []
+        reason = "the WireGuard apps cannot import a QR code without a private key"
+        raise click.UsageError(f"{reason}: leave out --qr or --public-key")
+    if has_backup and prints_files and not (qr or sys.stdout.isatty()):
+        reason = "a spare peer means two files, which do not fit into one pipe"
+        raise click.UsageError(f"{reason}: add --output FILE or --qr")
+    as_qr = qr or (prints_files and public_key is None and sys.stdout.isatty())
+    paths = _output_paths(output, has_backup)
+    reported: list[str] = []
 
     def warn(warnings: list[str]) -> None:
-        if settings.machine_format is None:
-            shown.extend(warnings)
-            _confirm(warnings, asks=shows_codes)
+        if is_for_user:
+            reported.extend(warnings)
+            _warn(warnings, may_prompt=as_qr)
 
     with ExitStack() as stack:
+        # Create the files first, so that an unwritable path fails before the daemon changes anything.
         writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
-        made = stack.enter_context(new_device(settings.ask, wishes, public_key, is_renewal, warn))
-        for write, text in zip(writers, _texts(made).values(), strict=False):
+        files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn))
+        for write, text in zip(writers, _texts(files).values(), strict=False):
             write(text)
-        settings.show(_with_paths(made, paths), lambda _: _show_files(made, shows_codes, bool(paths)))
+        settings.show(_json_result(files, paths), lambda _: _print_files(files, paths, as_qr))
         sys.stdout.flush()
-        if settings.machine_format is None:
-            # Above a code, these lines would scroll out of the window unread.
-            for remark in (each for each in made["remarks"] if each not in shown):
-                report("warning" if remark in made["warnings"] else "note", remark)
-    if settings.machine_format is None:
-        outcome = (
-            ("has a new key, and its old file no longer works; it is")
-            if is_renewal
-            else f"is now in {wishes['mesh']} as"
-        )
-        report("done", f"{made['name']} {outcome} {made['dns_name']}, at {made['ipv4']} and {made['address']}")
-        _explain(made, wishes["mesh"], paths, shows_codes)
+        if is_for_user:
+            # These come last, because a QR code would scroll them out of the window.
+            for remark in (each for each in files["remarks"] if each not in reported):
+                report("warning" if remark in files["warnings"] else "note", remark)
+    if is_for_user:
+        renewed = "has a new key, and its old file no longer works; it is"
+        outcome = renewed if is_renewal else f"is now in {options['mesh']} as"
+        report("done", f"{files['name']} {outcome} {files['dns_name']}, at {files['ipv4']} and {files['address']}")
+        _show_import_hints(files, options["mesh"], paths, as_qr)
 
 
-def _confirm(warnings: list[str], asks: bool) -> None:
-    """Only a person who waits for a code is asked. A script that writes files goes on, even if it has a terminal."""
+def _device_options(values: Mapping[str, object]) -> DeviceOptions:
+    """Convert click's values, which have the names of the fields. Options that were not given are dropped."""
+    if values["expires"] == NEVER:
+        values = {**values, "expires": None, "never_expires": True}
+    return msgspec.convert({name: value for name, value in values.items() if value not in (None, ())}, DeviceOptions)
+
+
+def _warn(warnings: list[str], may_prompt: bool) -> None:
+    """Only a user who waits for a QR code is prompted. A script that writes files continues, even on a terminal."""
     for warning in warnings:
         report("warning", warning)
-    if asks and all(os.isatty(descriptor) for descriptor in (0, 1, 2)):
+    if may_prompt and all(os.isatty(descriptor) for descriptor in (0, 1, 2)):
         click.confirm("Continue anyway?", abort=True, err=True)
 
 
-def _spare_path(path: Path) -> Path:
-    """The file beside `path` for the spare peer. Its name is short enough for a tunnel."""
-    return path.parent / f"{path.stem[: MAX_TUNNEL_NAME - len(SPARE_SUFFIX)]}{SPARE_SUFFIX}{path.suffix}"
+def _output_paths(output: Path | None, has_backup: bool) -> list[Path]:
+    """The files to write. The apps name a tunnel after its file, so the backup's name is cut to their length limit."""
+    if output is None:
+        return []
+    backup = output.parent / f"{output.stem[: MAX_TUNNEL_NAME - len(SPARE_SUFFIX)]}{SPARE_SUFFIX}{output.suffix}"
+    return [output, backup] if has_backup else [output]
 
 
-def _texts(made: NewFiles) -> dict[str, str]:
-    """The files, by their headings."""
-    first = {f"the main tunnel, via {made['via']}": made["configuration"]}
-    if "spare_configuration" not in made:
+def _texts(files: NewFiles) -> dict[str, str]:
+    """The text of each file, by its heading."""
+    first = {f"the main tunnel, via {files['via']}": files["configuration"]}
+    if "spare_configuration" not in files:
         return first
-    return {**first, f"the spare tunnel, via {made['spare']}": made["spare_configuration"]}
+    return {**first, f"the spare tunnel, via {files['spare']}": files["spare_configuration"]}
 
 
-def _with_paths(made: NewFiles, paths: list[Path]) -> Mapping[str, object]:
-    """The result for programs. The text of a file that was written is left out, because it has the private key."""
-    others = {field: value for field, value in made.items() if not (paths and field.endswith("configuration"))}
+def _json_result(files: NewFiles, paths: list[Path]) -> Mapping[str, object]:
+    """The result for --json. Written files are given by path, so that their private key is not printed."""
+    others = {field: value for field, value in files.items() if not (paths and field.endswith("configuration"))}
     return {**others, **dict(zip(("file", "spare_file"), map(str, paths), strict=False))}
 
 
-def _show_files(made: NewFiles, as_codes: bool, are_written: bool) -> None:
-    texts = _texts(made)
-    for number, (heading, text) in enumerate(texts.items() if as_codes or not are_written else (), 1):
+def _print_files(files: NewFiles, paths: list[Path], as_qr: bool) -> None:
+    """Print the files as QR codes or, unless they were written to `paths`, as text."""
+    if paths and not as_qr:
+        return
+    texts = _texts(files)
+    for number, (heading, text) in enumerate(texts.items(), 1):
         if len(texts) > 1:
             report(f"{number} of {len(texts)}", heading)
-        if as_codes:
+        if as_qr:
             print_qr_code(text)
         else:
             click.echo(text, nl=False)
 
 
-def _explain(made: NewFiles, mesh: str, paths: list[Path], shows_codes: bool) -> None:
-    for path, heading in zip(paths, _texts(made), strict=False):
+def _show_import_hints(files: NewFiles, mesh: str, paths: list[Path], as_qr: bool) -> None:
+    for path, heading in zip(paths, _texts(files), strict=False):
         report("note", f"{path} is {heading}" if len(paths) > 1 else f"its file is {path}")
     if paths and not is_valid_file_name(paths[0].name):
-        report(
-            "warning",
-            f"the apps may refuse the name {paths[0].name} for a tunnel: rename the file to {made['file_name']}",
-        )
-    if not made["has_private_key"]:
+        advice = f"rename the file to {files['file_name']}"
+        report("warning", f"the apps may refuse the name {paths[0].name} for a tunnel: {advice}")
+    if not files["has_private_key"]:
         report("hint", "the private key is missing: in the app, paste the other lines below the device's PrivateKey")
-    elif shows_codes:
+    elif as_qr:
         report("hint", "scan this with the WireGuard app; keep it secret, because it has the private key")
         if not paths:
-            command = shlex.join(["smeg-cli", "device", "renew", mesh, made["name"], "--output", made["file_name"]])
+            command = shlex.join(["smeg-cli", "device", "renew", mesh, files["name"], "--output", files["file_name"]])
             report("hint", f"for a Mac or PC, replace the code with a file: `{command}`")
     elif paths:
         report("hint", "import this into the WireGuard app, and delete it here, because it has the private key")
@@ -253,7 +262,7 @@ def _show_devices(result: DeviceList) -> None:
     if not rows:
         report("note", "there are no devices; `smeg-cli device add NAME` adds one")
         return
-    empty = {title for title, field in _RARE_COLUMNS.items() if not any(row.get(field) for row in rows)}
+    empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}
     columns = {title: cell for title, cell in _COLUMNS.items() if title not in empty}
     show_rows(rows, columns, ("ADDRESS", "EXPIRES", "TAGS", "EXIT"))
     for row in rows:
@@ -270,7 +279,7 @@ def _last_connected(row: DeviceRow) -> str:
         return "now"
     if last := row.get("last_connected"):
         return ago(max(0, time.time() - last))
-    # A device without its own IPv4 address may be behind a peer of an older release, which does not tell.
+    # The peer of a device without an IPv4 address may run an older release, which does not report connections.
     return "never" if row.get("ipv4") or row.get("state") == "never-connected" else ""
 
 
@@ -287,8 +296,8 @@ _COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "RECEIVED": lambda row: size_text(row.get("received") or None),
     "SENT": lambda row: size_text(row.get("sent") or None),
 }
-_RARE_COLUMNS = {"SPARE": "spare", "EXIT": "uses_exit", "TAGS": "tags", "RECEIVED": "received", "SENT": "sent"}
-"""The columns that are left out if no device has their field."""
+_OPTIONAL_COLUMNS = {"SPARE": "spare", "EXIT": "uses_exit", "TAGS": "tags", "RECEIVED": "received", "SENT": "sent"}
+"""The columns that are omitted if no device has a value in the given field."""
 
 
 @devices_group.command()
@@ -304,8 +313,8 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
     if result["evicted"] and settings.machine_format is None:
-        found = f"{result['name']} ({result.get('address')}) was a device of {result.get('peer')}"
-        report("note", f"{found}, so it is evicted: its key is banned permanently")
+        device = f"{result['name']} ({result.get('address')}) was a device of {result.get('peer')}"
+        report("note", f"{device}, so it is evicted: its key is banned permanently")
 
 
 @devices_group.command()

@@ -1,4 +1,7 @@
-"""`smeg-cli name`: the names that admins give, and the outside domains that this host accepts."""
+"""Implements `smeg-cli name`, which manages a mesh's DNS records and split DNS domains.
+
+A host resolves records outside the mesh's own zone only after its owner has accepted their domain (`name accept`).
+"""
 
 from __future__ import annotations
 
@@ -10,9 +13,9 @@ import click
 
 from smeg.answers.shared.wording import first_few
 from smeg.cli.network.dns_wait import await_record, await_record_checks
-from smeg.cli.output import Cell, show_rows
+from smeg.cli.output import show_rows
 from smeg.cli.parameters import NODE, config_option, mesh_argument
-from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
+from smeg.cli.program import UNHEALTHY, report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.declaration import Call
 from smeg.commands.names import (
@@ -25,6 +28,7 @@ from smeg.commands.names import (
     REMOVE_NAME,
     ChangedDomain,
     ChangedName,
+    ForwardDomainRequest,
     NameList,
     NameRow,
 )
@@ -68,7 +72,7 @@ def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | No
     """
     result = settings.ask(ADD_NAME({"mesh": mesh, "name": name, "target": target, "site": site, "replace": replace}))
     warnings = await_record(settings, mesh, result["name"])
-    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is a name of {target}", warnings))
+    settings.show(result, lambda _: _show_added(result, mesh, f"{result['name']} is a name of {target}", warnings))
 
 
 @names.command()
@@ -87,25 +91,21 @@ def forward(
     SERVER is a member or an address in a shared subnet, with an optional :PORT. Answers lead to that subnet even if a
     member's own LAN overlaps it. Only an admin can forward a domain.
     """
-    result = settings.ask(
-        FORWARD_DOMAIN(
-            {"mesh": mesh, "domain": domain, "target": server, "second": second, "site": site, "replace": replace}
-        )
-    )
+    request = ForwardDomainRequest(mesh=mesh, domain=domain, target=server, second=second, site=site, replace=replace)
+    result = settings.ask(FORWARD_DOMAIN(request))
     servers = ", then to ".join(result.get("servers", [server]))
     warnings = await_record(settings, mesh, result["name"])
-    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is forwarded to {servers}", warnings))
+    settings.show(result, lambda _: _show_added(result, mesh, f"{result['name']} is forwarded to {servers}", warnings))
 
 
-def _show_given(result: ChangedName, mesh: str, outcome: str, warnings: list[str]) -> None:
+def _show_added(result: ChangedName, mesh: str, outcome: str, warnings: list[str]) -> None:
     report("done", f"in {mesh}, {outcome}")
     for warning in (*result.get("warnings", ()), *warnings):
         report("warning", warning)
     if result["domain"]:
         command = f"smeg-cli name accept {mesh} {result['domain']}"
-        report(
-            "hint", f"this is outside the mesh's DNS zone, so run `{command}` once on each host that should resolve it"
-        )
+        hint = f"this is outside the mesh's DNS zone, so run `{command}` once on each host that should resolve it"
+        report("hint", hint)
 
 
 @names.command()
@@ -127,13 +127,7 @@ def list_names(settings: CliSettings, mesh: str) -> None:
 
 
 def _show_names(result: NameList) -> None:
-    columns: dict[str, Cell[NameRow]] = {
-        "NAME": "name",
-        "TARGET": _target_text,
-        "SITE": "site",
-        "HERE": "state",
-    }
-    show_rows(result["names"], columns)
+    show_rows(result["names"], {"NAME": "name", "TARGET": _target_text, "SITE": "site", "HERE": "state"})
     if result["accepted"]:
         report("note", f"this host accepts names in {', '.join(result['accepted'])}")
     if older := result["older_members"]:
@@ -149,8 +143,7 @@ def _target_text(row: NameRow) -> str:
 
 def _show_notes(result: NameList) -> None:
     for note in result["notes"]:
-        report("note", note["message"])
-        report("hint", note["hint"])
+        report_with_hint("note", note)
     if any(row["state"] == "not-served" for row in result["names"]):
         report("note", "none of these names resolves on this host: neither dnsAddress nor hostsFile is set")
         report("hint", "`smeg-cli manual dns` explains both settings")
@@ -169,33 +162,33 @@ def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | No
 
     The exit status is 3 if the setting is saved, but this host's resolver does not use it yet.
     """
-    domain, known = domain.removeprefix("*."), settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]
-    result = _change(settings, ACCEPT_DOMAIN({"mesh": known["id"], "domain": domain}), config_file)
+    domain, mesh_ref = domain.removeprefix("*."), settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]
+    result = _change_accepted_domains(settings, ACCEPT_DOMAIN({"mesh": mesh_ref["id"], "domain": domain}), config_file)
     for _ in poll_for(settings.timeout_or(_APPLY_SECONDS)):
-        if (listed := settings.ask(LIST_NAMES({"mesh": known["id"]})))["applied"]:
-            listed = await_record_checks(settings, known["id"])
+        if (records := settings.ask(LIST_NAMES({"mesh": mesh_ref["id"]})))["applied"]:
+            records = await_record_checks(settings, mesh_ref["id"])
             break
-    settings.show({**result, "applied": listed["applied"]}, lambda _: _show_accepted(result["domain"], listed))
-    return 0 if listed["applied"] else UNHEALTHY
+    settings.show({**result, "applied": records["applied"]}, lambda _: _show_accepted(result["domain"], records))
+    return 0 if records["applied"] else UNHEALTHY
 
 
-def _show_accepted(domain: str, listed: NameList) -> None:
-    if listed["applied"]:
-        report("done", f"this host accepts the names that {listed['mesh']['name']} has in {domain}")
+def _show_accepted(domain: str, records: NameList) -> None:
+    if records["applied"]:
+        report("done", f"this host accepts the names that {records['mesh']['name']} has in {domain}")
     else:
         report("problem", f"{domain} is saved as accepted, but its names do not resolve on this host yet")
         report("hint", "`smeg-cli status` shows the problems of this host")
-    for warning in _doubts(domain, listed):
+    for warning in _typo_warnings(domain, records):
         report("warning", f"{warning}; to undo this, run `smeg-cli name decline {domain}`")
-    _show_notes(listed)
+    _show_notes(records)
 
 
-def _doubts(domain: str, listed: NameList) -> Iterator[str]:
-    """Reasons to believe that another domain was meant."""
-    mesh = listed["mesh"]["name"]
+def _typo_warnings(domain: str, records: NameList) -> Iterator[str]:
+    """Warnings that suggest that the user meant another domain."""
+    mesh = records["mesh"]["name"]
     if "." not in domain and domain not in _PRIVATE_TOP_LEVEL:
         yield f"{domain} is a top-level domain, so the admins of {mesh} can redirect every name that ends in .{domain}"
-    elif not any(_has_names_in(row, domain) for row in listed["names"]):
+    elif not any(_has_names_in(row, domain) for row in records["names"]):
         yield f"this node knows no DNS record of {mesh} in {domain}"
 
 
@@ -211,12 +204,16 @@ def _has_names_in(row: NameRow, domain: str) -> bool:
 @with_settings
 def decline(settings: CliSettings, domain: str, config_file: Path | None) -> None:
     """Undo `name accept` for DOMAIN."""
-    result = _change(settings, DECLINE_DOMAIN({"domain": domain.removeprefix("*.")}), config_file)
+    result = _change_accepted_domains(settings, DECLINE_DOMAIN({"domain": domain.removeprefix("*.")}), config_file)
     show_done(settings, result, f"{result['domain']} is not among the accepted domains of this host")
 
 
-def _change(settings: CliSettings, call: Call[ChangedDomain], config: Path | None) -> ChangedDomain:
-    """If the daemon cannot save the change, root saves it here. Neither the path nor the domain is the daemon's."""
+def _change_accepted_domains(settings: CliSettings, call: Call[ChangedDomain], config: Path | None) -> ChangedDomain:
+    """Accept the domain in `call` for `mesh`, or decline it if `mesh` is None.
+
+    An unprivileged daemon cannot write the file, so root writes it here and repeats the request. Root takes neither the
+    path nor the domain from the daemon, which it does not trust.
+    """
     try:
         return settings.ask(call)
     except SmegError as error:

@@ -1,4 +1,8 @@
-"""Lets `smeg-cli up`, `add` and `name` wait until `ping NAME` works, and says for which names it will not."""
+"""Waits until DNS names of a mesh resolve on this host, and explains those that do not. Used by `up`, `add` and `name`.
+
+A member has an FQDN such as `web.home.smeg` and, unless that is ambiguous, the single-label ("short") name `web`.
+`long_names` in `status` lists the FQDNs that get no short name.
+"""
 
 from __future__ import annotations
 
@@ -23,36 +27,38 @@ from smeg.replacing import replace
 from smeg.steps.configuring import load_config
 from smeg.steps.polling import poll_for
 
-_LONG_NAMES_TIMEOUT = 5.0
-"""Seconds to wait until the long names of members resolve."""
+_FQDN_TIMEOUT = 5.0
+"""In seconds, like all timeouts here."""
 _SHORT_NAMES_TIMEOUT = 20.0
-"""Seconds to wait for the short names. The daemon first asks the host's resolver, which may take 10 s to give up."""
+"""Before it adds a short name, the daemon looks it up in the host's resolver, which may take 10 s to time out."""
 _CHECK_TIMEOUT = 3.0
 _LOOKUP_TIMEOUT = 1.0
-_GIVEN_NAMES_TIMEOUT = 5.0
+_RECORD_TIMEOUT = 5.0
 
 
 def await_names(settings: DaemonClient, members: Collection[str], mesh: str) -> list[str]:
-    """Wait until this host can resolve the names of these members, if smeg-node is configured to provide that. Returns
-    hints about the short names that do not lead to their members."""
+    """Wait until this host resolves the names of these members, if smeg-node is configured to provide them. Returns
+    hints about the short names that do not resolve to their members."""
     config = load_config(None)
     if not config.hosts_file and not _uses_resolved(config):
         return []
-    long = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
-    long_deadline = time.monotonic() + _LONG_NAMES_TIMEOUT
+    fqdns = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
+    fqdn_deadline = time.monotonic() + _FQDN_TIMEOUT
     for _ in poll_for(_SHORT_NAMES_TIMEOUT):
         status = settings.ask(STATUS({}))
         # A member with the name of this host gets no short name.
-        wanted = {name for name in members if long[name] not in status.get("long_names", ()) and name != status["name"]}
+        short_names = {
+            name for name in members if fqdns[name] not in status.get("long_names", ()) and name != status["name"]
+        }
         if any(note["code"] == RESOLVED_FALLBACK.code for note in status.get("notes", [])):
             config = replace(config, hosts_file=config.hosts_file or HOSTS_FILE)
-        missing_long, missing_short = _missing(config, long.values(), wanted)
-        if not (missing_long or missing_short) or (missing_long and time.monotonic() >= long_deadline):
+        missing_fqdns, missing_short = _missing(config, fqdns.values(), short_names)
+        if not (missing_fqdns or missing_short) or (missing_fqdns and time.monotonic() >= fqdn_deadline):
             break
-    shown = (*NOTE_CODES, RESOLVED_FALLBACK.code)
-    hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in shown]
-    if late := [name for name in missing_short if long[name] not in missing_long]:
-        hints.append(f"there is no short name for {first_few(late)} yet: use {first_few(long[name] for name in late)}")
+    relevant_codes = (*NOTE_CODES, RESOLVED_FALLBACK.code)
+    hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in relevant_codes]
+    if late := [name for name in missing_short if fqdns[name] not in missing_fqdns]:
+        hints.append(f"there is no short name for {first_few(late)} yet: use {first_few(fqdns[name] for name in late)}")
     return hints
 
 
@@ -80,13 +86,13 @@ def _uses_resolved(config: Config) -> bool:
 
 
 def await_record(settings: DaemonClient, mesh: str, name: str) -> list[str]:
-    """Wait until the daemon knows whether this host finds a given name. Returns warnings. The name is given in any
-    case, so no error is raised."""
+    """Wait until the daemon has checked whether this host resolves the DNS record `name`. Returns warnings, and never
+    raises, because the record has been added either way."""
     try:
-        for _ in poll_for(_GIVEN_NAMES_TIMEOUT):
-            listed = settings.ask(LIST_NAMES({"mesh": mesh}))
-            state = next((row["state"] for row in listed["names"] if row["name"] == name), "unchecked")
-            is_undecided = state == "active" and name in listed.get("undecided", ())
+        for _ in poll_for(_RECORD_TIMEOUT):
+            records = settings.ask(LIST_NAMES({"mesh": mesh}))
+            state = next((row["state"] for row in records["names"] if row["name"] == name), "unchecked")
+            is_undecided = state == "active" and name in records.get("undecided", ())
             if state != "unchecked" and not is_undecided:
                 break
         if state == "active" and name in settings.ask(STATUS({})).get("long_names", ()):
@@ -98,27 +104,27 @@ def await_record(settings: DaemonClient, mesh: str, name: str) -> list[str]:
     if is_undecided:
         return [f"there is no short name for {name} yet"]
     code = {"needs-dns": NAMES_NEED_DNS.code, "not-found": NAMES_NOT_FOUND.code}.get(state)
-    return [f"{note['message']}; {note['hint']}" for note in listed["notes"] if note["code"] == code]
+    return [f"{note['message']}; {note['hint']}" for note in records["notes"] if note["code"] == code]
 
 
 def await_record_checks(settings: DaemonClient, mesh: str) -> NameList:
-    """The given names, after waiting until the daemon knows which of them this host finds."""
-    for _ in poll_for(_GIVEN_NAMES_TIMEOUT):
-        listed = settings.ask(LIST_NAMES({"mesh": mesh}))
-        if all(row["state"] != "unchecked" for row in listed["names"]):
+    """The DNS records, once the daemon has checked which of them this host resolves, or after a timeout."""
+    for _ in poll_for(_RECORD_TIMEOUT):
+        records = settings.ask(LIST_NAMES({"mesh": mesh}))
+        if all(row["state"] != "unchecked" for row in records["names"]):
             break
-    return listed
+    return records
 
 
-def _missing(config: Config, long: Collection[str], short: Collection[str]) -> tuple[set[str], set[str]]:
-    """The long and the short names that smeg-node does not provide yet."""
+def _missing(config: Config, fqdns: Collection[str], short: Collection[str]) -> tuple[set[str], set[str]]:
+    """The FQDNs and the short names that smeg-node does not provide yet, by DNS or in the hosts file."""
     if not config.hosts_file:
         missing_short = {name for name in short if not _resolves(f"{name}.{SHORT}.{config.dns_zone}")}
-        return {name for name in long if not _resolves(name)}, missing_short
+        return {name for name in fqdns if not _resolves(name)}, missing_short
     words: set[str] = set()
     with suppress(FileNotFoundError), open(config.hosts_file, errors="replace") as file:
-        words = {word for line in file if any(name in line for name in long) for word in line.split()}
-    return set(long) - words, set(short) - words
+        words = {word for line in file if any(name in line for name in fqdns) for word in line.split()}
+    return set(fqdns) - words, set(short) - words
 
 
 def _resolves(name: str) -> bool:

@@ -1,4 +1,4 @@
-"""`smeg-cli exit`: sends the internet traffic of this host through another member, or offers that to the others."""
+"""Implements `smeg-cli exit`, which routes this host's internet traffic through an exit node, or makes it one."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import click
 from smeg.argument_limits import LONGEST_PAUSE
 from smeg.cli.output import TERMINAL_STATE_NAMES, local_time, show_table
 from smeg.cli.parameters import NODE, Duration
-from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
+from smeg.cli.program import UNHEALTHY, report, report_error, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
 from smeg.errors import LocalError, Problem
@@ -17,7 +17,7 @@ from smeg.notation import duration_text
 from smeg.steps.exits import EXIT_CHECK_SECONDS, UsedExits, offer_exit, pause_exit, use_exit
 
 _STOP_USING = "smeg-cli exit off"
-_STOP_OFFERING = "smeg-cli exit offer --stop"
+_STOP_ADVERTISING = "smeg-cli exit offer --stop"
 
 
 @click.group("exit")
@@ -40,9 +40,9 @@ def _show_exits(result: ExitList) -> None:
     chosen = set(result["uses_exits"])
 
     def line(row: Advertiser, is_used: bool, remark: str) -> list[str]:
-        use = "in use" if is_used else "chosen" if row["node"] in chosen else ""
+        selection = "chosen" if row["node"] in chosen else ""
         state = "this machine" if row["state"] == "self" else TERMINAL_STATE_NAMES.get(row["state"], row["state"])
-        return [row["name"], row["mesh"], state, use, remark]
+        return [row["name"], row["mesh"], state, "in use" if is_used else selection, remark]
 
     lines = [line(row, row["used"], "" if row["ipv4"] else "carries only IPv6") for row in result["exits"]]
     lines += [line(row, False, f"not available: {row['reason']}") for row in result["withheld"]]
@@ -60,11 +60,8 @@ def _show_exits(result: ExitList) -> None:
 
 @exit_.command()
 @click.argument("node", type=NODE, required=False)
-@click.option(
-    "--or-direct",
-    is_flag=True,
-    help="No kill switch: use the direct internet connection while no exit node is reachable.",
-)
+@click.option("--or-direct", is_flag=True,
+              help="No kill switch: use the direct internet connection while no exit node is reachable.")  # fmt: skip
 @click.option("--local-names", is_flag=True, help="Let queries to the local network's DNS server bypass the exit node.")
 @with_settings
 def use(settings: CliSettings, node: str | None, or_direct: bool, local_names: bool) -> int:
@@ -90,8 +87,7 @@ def _show_used(result: UsedExits) -> None:
         meanwhile = "" if result["or_direct"] else ", and the kill switch blocks direct internet traffic"
         report("note", f"this host stays set to use {names}{meanwhile}")
     for note in result["notes"]:
-        report("warning", note["message"])
-        report("hint", note["hint"])
+        report_with_hint("warning", note)
     if result["or_direct"]:
         report("note", "the kill switch is off: while no exit node is reachable, traffic leaves directly")
     if result["local_names"]:
@@ -120,7 +116,7 @@ def off(settings: CliSettings, seconds: int | None, file: Path | None) -> None:
     except LocalError as error:
         if error.problem.code not in (*DAEMON_ABSENT, "down"):
             raise
-        # This module loads pyroute2, which takes longer than everything else in this command.
+        # Imported late: it loads pyroute2, which takes longer than the rest of this command.
         from smeg.cli.network.kill_switch import stop_using_exit
 
         result = {"changed": stop_using_exit(file)}
@@ -154,9 +150,7 @@ def offer(settings: CliSettings, stop: bool) -> None:
         show_done(settings, {"offers": False, **result}, "this host is no longer an exit node")
         return
     changed = offer_exit(settings.ask)
-    settings.show({"offers": True, "undo": _STOP_OFFERING, "changed": changed}, lambda _: _show_offered())
-
-
-def _show_offered() -> None:
-    report("done", "this host is an exit node")
-    report("hint", f"run `smeg-cli exit use` on each machine that should use it; to undo this, run `{_STOP_OFFERING}`")
+    show_done(settings, {"offers": True, "undo": _STOP_ADVERTISING, "changed": changed}, "this host is an exit node")
+    if settings.machine_format is None:
+        undo = f"to undo this, run `{_STOP_ADVERTISING}`"
+        report("hint", f"run `smeg-cli exit use` on each machine that should use it; {undo}")

@@ -1,12 +1,12 @@
-"""`smeg-cli export`: writes the configuration of an interface, or of a new static client, as a file for wg-quick.
+"""Implements `smeg-cli export`, which writes a wg-quick configuration for this node's interface, or for a new device.
 
-The private key never passes the control socket. It is read from its file in `stateDir`, which needs the permission to
-do so.
+The private key never crosses the control socket. It is read from the state folder, which needs the permission to do so.
 """
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
@@ -34,28 +34,17 @@ from smeg.steps.devices import add_static_client
 @mesh_argument
 @output_option("Write to a new file that only you can read.")
 @click.option("--with-private-key", is_flag=True, help="Include the private key of this node. Keep the file secret.")
-@click.option(
-    "--static",
-    "static",
-    metavar="NAME",
-    help="Add a new device called NAME, connected through this node, and export the device's file.",
-)
-@click.option(
-    "--expires",
-    type=Duration(MAX_STATIC_LIFETIME),
-    help="How long the new device may connect, such as 12h or 30d. Default: a year.",
-)
-@click.option(
-    "--dns", type=address, multiple=True, metavar="ADDRESS", help="A DNS server for the new device. Can be repeated."
-)
+@click.option("--static", "static", metavar="NAME",
+              help="Add a new device called NAME, connected through this node, and export the device's "
+                   "file.")  # fmt: skip
+@click.option("--expires", type=Duration(MAX_STATIC_LIFETIME),
+              help="How long the new device may connect, such as 12h or 30d. Default: a year.")  # fmt: skip
+@click.option("--dns", type=address, multiple=True, metavar="ADDRESS",
+              help="A DNS server for the new device. Can be repeated.")  # fmt: skip
 @click.option("--qr", is_flag=True, help="Show the new device's file as a QR code.")
-@click.option(
-    "--config",
-    "config_file",
-    type=FILE,
-    metavar="FILE",
-    help="The configuration file, to find the private key. Default: the file that smeg-node reads.",
-)
+@click.option("--config", "config_file", type=FILE, metavar="FILE",
+              help="The configuration file, to find the private key. Default: the file that smeg-node "
+                   "reads.")  # fmt: skip
 @with_settings
 def export(
     settings: CliSettings,
@@ -76,7 +65,7 @@ def export(
     `smeg-cli device add NAME`, whose devices also get DNS, their own IPv4 address, and exit nodes.
     """
     if static is not None:
-        _export_static(settings, mesh, static, expires, dns, output, qr)
+        _export_device(settings, mesh, static, expires, dns, output, qr)
         return
     if expires is not None or dns or qr:
         raise click.UsageError("--expires, --dns and --qr need --static NAME")
@@ -92,27 +81,20 @@ def export(
     show_done(settings, {"file": str(output), "changed": True}, f"saved for wg-quick in {output}")
 
 
-def _export_static(
-    settings: CliSettings,
-    mesh: str,
-    name: str,
-    expires: int | None,
-    dns: tuple[str, ...],
-    output: Path | None,
-    qr: bool,
+def _export_device(
+    settings: CliSettings, mesh: str, name: str, expires: int | None, dns: Sequence[str], output: Path | None, qr: bool
 ) -> None:
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
     with new_file(output, PRIVATE) if output is not None else nullcontext() as write:
-        client, text = add_static_client(settings.ask, mesh, name, expires, dns)
+        device, text = add_static_client(settings.ask, mesh, name, expires, dns)
         if write is not None:
             write(text)
     if write is not None:
-        show_done(
-            settings, {**client, "file": str(output)}, f"{name} is now in {mesh}; its configuration is in {output}"
-        )
+        message = f"{name} is now in {mesh}; its configuration is in {output}"
+        show_done(settings, {**device, "file": str(output)}, message)
     elif settings.machine_format is not None:
-        settings.write({**client, "configuration": text})
+        settings.write({**device, "configuration": text})
     elif not qr:
         click.echo(text, nl=False)
     if qr and settings.machine_format is None:
@@ -131,12 +113,11 @@ def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
 
 
 def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
-    """The private key for an interface from `plan`, in base64. Raises `LocalError`."""
+    """Read the private key of the interface that `plan` describes, in base64. Raises `LocalError`."""
     mesh = plan["mesh"]["id"] if "mesh" in plan else ""
     if not mesh.isalnum():
-        raise RemoteError(
-            "bad-reply", "smeg-node did not say which mesh this is", "use the same release of smeg-cli and smeg-node"
-        )
+        hint = "use the same release of smeg-cli and smeg-node"
+        raise RemoteError("bad-reply", "smeg-node did not say which mesh this is", hint)
     path = load_config(config_file).state_dir / "meshes" / mesh / "wireguard.key"
     hint = "run this as root, and give the configuration file of smeg-node with --config"
     try:

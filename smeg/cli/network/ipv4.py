@@ -1,4 +1,4 @@
-"""`smeg-cli ipv4`: gives the members of a mesh IPv4 addresses, or takes them back."""
+"""Implements `smeg-cli ipv4`, which turns the IPv4 addresses of a mesh's members on or off."""
 
 from __future__ import annotations
 
@@ -14,9 +14,8 @@ from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 @click.command()
 @mesh_argument
 @click.argument("switch", type=click.Choice(["on", "off"]))
-@click.option(
-    "--range", "net", type=mesh_ipv4_network, metavar="RANGE", help="The IPv4 network of MESH, such as 10.20.0.0/16."
-)
+@click.option("--range", "net", type=mesh_ipv4_network, metavar="RANGE",
+              help="The IPv4 network of MESH, such as 10.20.0.0/16.")  # fmt: skip
 @with_settings
 def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None:
     """Turn IPv4 addresses on or off for all members.
@@ -28,8 +27,8 @@ def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None
     if switch == "on":
         result = enable_ipv4(settings.ask, mesh, net or "")
         summary = "all members get IPv4 addresses" + (f" in {result['range']}" if result["range"] else "")
-    elif (result := disable_ipv4(settings.ask, mesh))["range"]:
-        summary = "members have IPv4 addresses only while a member needs them, as for a shared IPv4 subnet"
     else:
-        summary = "this node no longer asks for IPv4"
+        result = disable_ipv4(settings.ask, mesh)
+        on_demand = "members have IPv4 addresses only while a member needs them, as for a shared IPv4 subnet"
+        summary = on_demand if result["range"] else "this node no longer asks for IPv4"
     show_done(settings, {"ipv4": switch, **result}, summary)

@@ -1,6 +1,6 @@
-"""Finds and removes the block of internet traffic while smeg-node does not run.
+"""Detects and removes the kill switch while smeg-node is not running.
 
-A host that uses an exit blocks direct internet traffic, and the block outlasts the daemon.
+A host that uses an exit node blocks direct internet traffic, and that firewall table outlives the daemon.
 """
 
 from __future__ import annotations
@@ -25,16 +25,15 @@ from smeg.steps.configuring import load_config
 
 def warn_if_blocked() -> None:
     if is_kill_switch_active():
-        report(
-            "note", "this host uses an exit node, so without smeg-node internet traffic may be blocked (kill switch)"
-        )
+        note = "this host uses an exit node, so without smeg-node internet traffic may be blocked (kill switch)"
+        report("note", note)
         command = "`smeg-cli down --direct`" if is_down() else "`smeg-cli exit off`"
         report("hint", f"to lift the kill switch, run {command}")
 
 
 def stop_using_exit(config_file: Path | None) -> bool:
-    """Remove the block, and keep the next daemon from using an exit. Returns whether anything has changed. Raises
-    `LocalError`."""
+    """Remove the kill switch, and save a runtime override so that the next daemon uses no exit node. Returns whether
+    anything changed. Raises `LocalError`."""
     config = load_config(config_file)
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
@@ -53,5 +52,5 @@ def _turn_off(config: Config) -> bool:
 
 
 def remove_kill_switch_as_owner(state_folder: Path) -> None:
-    """Remove the block until smeg-node runs again. Raises `LocalError`."""
+    """Remove the kill switch until smeg-node runs again, acting as the state folder's owner. Raises `LocalError`."""
     as_owner(state_folder, lambda: remove_kill_switch(state_folder), object)

@@ -1,4 +1,7 @@
-"""`smeg-cli share`, `unshare` and `shares`: networks behind nodes that other members reach."""
+"""Implements `smeg-cli share`, `unshare` and `shares`, which manage subnet routers.
+
+In responses, `range` is the mapped subnet (1:1 NAT), and `withheld` are subnets that are configured but not advertised.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ import click
 from smeg.cli.network_parameters import network
 from smeg.cli.output import Cell, show_rows
 from smeg.cli.parameters import name
-from smeg.cli.program import UNHEALTHY, report, show_done, with_settings
+from smeg.cli.program import UNHEALTHY, report, report_with_hint, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, ShareRow
 from smeg.errors import Problem
@@ -22,7 +25,7 @@ from smeg.steps.sharing import SharedNetwork, share_network
 
 @click.command()
 @click.argument("net", type=network, metavar="NETWORK")
-@click.option("--as", "also_as", type=network, metavar="RANGE",
+@click.option("--as", "mapped_subnet", type=network, metavar="RANGE",
               help="Also map NETWORK to this subnet (1:1 NAT), in case it overlaps with another site's.")  # fmt: skip
 @click.option("--site", type=name, help="A name for the subnet's location. Default: the name of this node.")
 @click.option("--translate/--no-translate", default=True,
@@ -33,7 +36,13 @@ from smeg.steps.sharing import SharedNetwork, share_network
 @click.option("--yes", is_flag=True, help="Do not ask, even if this looks like the wrong machine.")
 @with_settings
 def share(
-    settings: CliSettings, net: str, also_as: str | None, site: str | None, translate: bool, both_ways: bool, yes: bool
+    settings: CliSettings,
+    net: str,
+    mapped_subnet: str | None,
+    site: str | None,
+    translate: bool,
+    both_ways: bool,
+    yes: bool,
 ) -> int:
     """Be a subnet router for NETWORK, such as 192.168.1.0/24.
 
@@ -48,30 +57,32 @@ def share(
     On a terminal, it then asks first. The exit status is 3 if the setting is saved, but members cannot reach the subnet
     yet.
     """
-    may_ask = not yes and settings.machine_format is None and all(os.isatty(descriptor) for descriptor in (0, 1, 2))
-    result = share_network(settings.ask, net, site, translate, also_as or "", both_ways, partial(_warn, may_ask))
+    is_interactive = (
+        not yes and settings.machine_format is None and all(os.isatty(descriptor) for descriptor in (0, 1, 2))
+    )
+    result = share_network(
+        settings.ask, net, site, translate, mapped_subnet or "", both_ways, partial(_warn_and_confirm, is_interactive)
+    )
     undo = f"smeg-cli unshare {net}"
     settings.show({**result, "undo": undo}, lambda _: _show_shared(result, undo))
     return UNHEALTHY if result["problems"] else 0
 
 
-def _warn(may_ask: bool, warnings: Sequence[Problem], is_new: bool) -> None:
+def _warn_and_confirm(is_interactive: bool, warnings: Sequence[Problem], is_new: bool) -> None:
     for warning in warnings:
         report("note" if warning.code == SITE_HAS_LOWER_PRIORITY else "warning", warning.message)
         if warning.hint:
             report("hint", warning.hint)
-    if may_ask and is_new and any(each.code != SITE_HAS_LOWER_PRIORITY for each in warnings):
+    if is_interactive and is_new and any(each.code != SITE_HAS_LOWER_PRIORITY for each in warnings):
         click.confirm("Share it anyway?", abort=True, err=True)
 
 
 def _show_shared(result: SharedNetwork, undo: str) -> None:
     for problem in result["problems"]:
-        report("problem", str(problem["message"]))
-        report("hint", str(problem["hint"]))
+        report_with_hint("problem", problem)
     # The other warnings were shown before the change.
     for warning in (each for each in result["warnings"] if each["code"] == CONTAINERS_BLOCKED.code):
-        report("warning", str(warning["message"]))
-        report("hint", str(warning["hint"]))
+        report_with_hint("warning", warning)
     if not result["shares"]:
         report("note", "the setting is saved, but the members cannot reach the subnet yet")
     for row in result["shares"]:
@@ -81,9 +92,8 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
             continue
         report("done", f"the members of {row['mesh']} reach {row['network']} through this machine")
         if row["range"]:
-            report(
-                "note", f"members whose own LAN overlaps {row['network']} use the mapped subnet {row['range']} instead"
-            )
+            note = f"members whose own LAN overlaps {row['network']} use the mapped subnet {row['range']} instead"
+            report("note", note)
     for route in result["router_routes"]:
         needed = f"{route['to']} via {route['via'] or 'this machine'}"
         report("note", f"to reach {route['mesh']}, the subnet's router needs a static route: {needed}")

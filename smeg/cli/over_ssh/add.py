@@ -1,8 +1,7 @@
-"""`smeg-cli add`: makes other machines members, over ssh.
+"""Implements `smeg-cli add`, which installs smegmesh on other machines over ssh and makes them members.
 
-It logs in to the machines one by one, so that prompts do not mix, and checks them. If nothing is missing on any of
-them, it creates a mesh if need be (`smeg/cli/over_ssh/local_setup.py`), and works on them in parallel
-(`smeg/steps/remote/adding.py`).
+It logs in to the machines one by one, so that prompts do not interleave, and runs preflight checks. If all pass, it
+creates a mesh if necessary (`local_setup.py`), and sets up the machines in parallel.
 """
 
 from __future__ import annotations
@@ -50,11 +49,8 @@ _Results = dict[str, Mapping[str, object]]
 @click.option("--ipv4-address", type=member_ipv4, metavar="ADDRESS",
               help="The IPv4 address of the new member. Only the last two octets count.")  # fmt: skip
 @click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new members; can be repeated.")
-@click.option(
-    "--role",
-    type=one_of(["peer", "client"]),
-    help="Peers accept connections and relay for others. With client, the new members never do.",
-)
+@click.option("--role", type=one_of(["peer", "client"]),
+              help="Peers accept connections and relay for others. With client, the new members never do.")  # fmt: skip
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that the new members may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow the new members to be exit nodes.")
@@ -94,32 +90,32 @@ def add(
     results: _Results = {host: {} for host in hosts}
     own = common.own_node(settings)
     with common.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
-        is_first = needs_up(settings, own, mesh)
-        chosen = None if is_first else mesh_to_add_to(own, mesh or only_mesh(own))
+        needs_setup = needs_up(settings, own, mesh)
+        target_mesh = None if needs_setup else mesh_to_add_to(own, mesh or only_mesh(own))
         newcomers = {}
         for host in results:
             try:
                 newcomers[host] = _prepare(builds, host, destinations[host], keys, connections)
             except SmegError as error:
-                results[host] = _failure(host, error)
+                results[host] = _report_failure(host, error)
         if len(newcomers) == len(results):
-            if chosen is None:
+            if target_mesh is None:
                 bring_up(settings, mesh)
-                chosen = mesh_to_add_to(own, mesh or only_mesh(own))
-            rights = AdmissionArguments(
-                mesh=chosen["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
+                target_mesh = mesh_to_add_to(own, mesh or only_mesh(own))
+            admission = AdmissionArguments(
+                mesh=target_mesh["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
             )
             if role is not None:
-                rights["role"] = role
-            request = AddRequest(own, chosen, rights, name, ipv4_address)
+                admission["role"] = role
+            request = AddRequest(own, target_mesh, admission, name, ipv4_address)
             results |= _run_all(request, {host: Addition(request, newcomer) for host, newcomer in newcomers.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
         else:
             report("note", "no machine was changed")
     if settings.machine_format is not None:
         rows = [{"host": host, "changed": False, **fields} for host, fields in results.items()]
-        changed = (is_first and chosen is not None) or any(row["changed"] for row in rows)
-        settings.write({"mesh": chosen, "hosts": rows, "changed": changed})
+        changed = (needs_setup and target_mesh is not None) or any(row["changed"] for row in rows)
+        settings.write({"mesh": target_mesh, "hosts": rows, "changed": changed})
     return FAILED if any("error" in fields for fields in results.values()) else 0
 
 
@@ -142,7 +138,7 @@ def _run_all(request: AddRequest, additions: Mapping[str, Addition]) -> _Results
                     results[host] = added = future.result()
                 except SmegError as error:
                     # The steps before the failure may have changed the machine.
-                    results[host] = {**_failure(host, error), "changed": True}
+                    results[host] = {**_report_failure(host, error), "changed": True}
                     continue
                 name = dns_names(request.own, request.mesh["id"]).get(added["address"], added["name"])
                 common.report_about(host, f"{name} is a member, and answers at {added['address']}", "done")
@@ -151,7 +147,7 @@ def _run_all(request: AddRequest, additions: Mapping[str, Addition]) -> _Results
                 for note in added["notes"]:
                     common.report_about(host, note, "note")
         finally:
-            # After Ctrl-C the pool waits for the threads, which cancel their tokens.
+            # After Ctrl-C, the pool waits for the threads, which first cancel their join tokens.
             for addition in additions.values():
                 addition.interrupt()
     return results
@@ -166,6 +162,7 @@ def _await_names(request: AddRequest, names: list[str]) -> None:
         report("hint", hint)
 
 
-def _failure(host: str, error: SmegError) -> dict[str, object]:
+def _report_failure(host: str, error: SmegError) -> dict[str, object]:
+    """Print the error, and return the host's fields for --json."""
     common.report_failure(host, error.problem)
     return {"error": problem_fields(error.problem)}

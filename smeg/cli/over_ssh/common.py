@@ -1,4 +1,4 @@
-"""The options, the password prompt and the progress lines of `smeg-cli add` and `smeg-cli upgrade`."""
+"""Provides the options, the sudo password prompt and the progress output that `smeg-cli add` and `upgrade` share."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from smeg.replacing import replace
 from smeg.steps.remote.own_node import OwnNode
 
 _DAEMON_TIMEOUT_SECONDS = 30.0
-_printing = Lock()
+_print_lock = Lock()
 
 mesh_option = click.option("--mesh", type=MESH, metavar="MESH", help="The mesh, if this node is in several.")
 package_option = click.option(
@@ -38,7 +38,7 @@ port_option = click.option(
 def _key_settings(context: click.Context, parameter: click.Parameter, files: tuple[str, ...]) -> list[Setting]:
     if not all(file.isprintable() for file in files):
         raise click.BadParameter("the name of the file has a control character")
-    # `upgrade` may later run in another folder.
+    # The path is saved for `upgrade`, which may run in another working directory.
     return [key_file(os.path.abspath(file)) for file in files]
 
 
@@ -61,19 +61,19 @@ def has_terminal() -> bool:
 
 
 def ask_password(destination: str) -> str | None:
-    """An `AskPassword`."""
+    """Prompt for the sudo password of a remote machine. None if there is no terminal."""
     # Without a terminal, getpass would read standard input.
     return getpass.getpass(f"Password for sudo on {destination}: ") if has_terminal() else None
 
 
 def report_about(machine: str, text: str, label: str = "step") -> None:
-    """Print a line about a machine. Any thread may call this."""
-    with _printing:
+    """Print a progress line about a machine. Thread-safe."""
+    with _print_lock:
         report(label, f"{machine}: {text}")
 
 
 def report_failure(machine: str, problem: Problem) -> None:
-    with _printing:
+    with _print_lock:
         report_error(replace(problem, message=f"{machine}: {problem.message}"))
 
 

@@ -1,6 +1,6 @@
-"""Lets `smeg-cli add` begin on a machine without a mesh, by taking the steps of `smeg-cli up --no-invite`.
+"""Starts the local daemon and creates a mesh, like `smeg-cli up --no-invite`, if `smeg-cli add` runs on a new machine.
 
-Unlike `up`, it gives no advice about ports: the new members join through ssh, so nobody has to dial this machine.
+Unlike `up`, it gives no firewall advice: the new members join through ssh, and need not connect to this machine.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 
 from smeg.cli.parameters import eviction_message
-from smeg.cli.parameters import name as check_name
+from smeg.cli.parameters import name as validate_name
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.cli.setup.join_or_create import check_not_evicted, find_or_create_mesh
@@ -19,8 +19,8 @@ from smeg.errors import LocalError
 
 
 def needs_up(settings: CliSettings, own: DaemonClient, name: str | None) -> bool:
-    """Whether smeg-node is not running, or is in no mesh and was not evicted. Changes nothing, and raises the errors of
-    `bring_up` that are known in advance."""
+    """Whether smeg-node is not running, or has no mesh and was not evicted. Changes nothing, but raises early for
+    errors that `bring_up` would run into, such as missing root privileges or an invalid `name`."""
     try:
         if own.ask(LIST_MESHES({})).get("meshes"):
             return False
@@ -34,7 +34,7 @@ def needs_up(settings: CliSettings, own: DaemonClient, name: str | None) -> bool
         if eviction_message(settings):
             return False
     if name is not None:
-        check_name(name)
+        validate_name(name)
     return True
 
 
@@ -50,6 +50,6 @@ def bring_up(settings: CliSettings, name: str | None) -> None:
         name = None
     else:
         check_not_evicted(settings)
-    entered = find_or_create_mesh(settings, name and label_or_text(name), None)
-    if entered.get("did") == "made":
-        report("step", f"this machine had no mesh, so it has created the mesh {entered['mesh']['name']}")
+    membership = find_or_create_mesh(settings, name and label_or_text(name), None)
+    if membership.get("did") == "made":
+        report("step", f"this machine had no mesh, so it has created the mesh {membership['mesh']['name']}")

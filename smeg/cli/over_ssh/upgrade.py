@@ -1,4 +1,4 @@
-"""`smeg-cli upgrade`: upgrades one member after another (`smeg/steps/remote/upgrading.py`), until one of them fails."""
+"""Implements `smeg-cli upgrade`: a rolling upgrade of other members over ssh, which stops at the first failure."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from smeg.steps.remote.upgrading import AUTO_ROLLBACK_NOTE, Outcome, Upgrader
 
 @click.command()
 @click.argument("members", nargs=-1, type=NODE, metavar="[MEMBER[:PORT]]...")
-@click.option("--all", "everybody", is_flag=True, help="Upgrade all other members.")
+@click.option("--all", "all_members", is_flag=True, help="Upgrade all other members.")
 @click.option("--dry-run", is_flag=True, help="Log in and show what would be done, but change nothing.")
 @click.option("--user", metavar="USER", help="The user for ssh. Default: as for `add`, or from ~/.ssh/config.")
 @common.identity_option
@@ -41,7 +41,7 @@ from smeg.steps.remote.upgrading import AUTO_ROLLBACK_NOTE, Outcome, Upgrader
 def upgrade(
     settings: CliSettings,
     members: tuple[str, ...],
-    everybody: bool,
+    all_members: bool,
     dry_run: bool,
     user: str | None,
     keys: list[Setting],
@@ -57,25 +57,30 @@ def upgrade(
 
     The exit status is 3 if ssh did not reach a member, or if a MEMBER that you have named was skipped.
     """
-    if bool(members) == everybody:
+    if bool(members) == all_members:
         raise click.UsageError("name the members to upgrade, or give --all")
     if from_source and packages:
         raise click.UsageError("give either --from-source or --package")
     own = common.own_node(settings)
-    listed = own.ask(MEMBERS({"mesh": mesh or only_mesh(own)}))
-    others = sorted((row for row in listed["members"] if not row["self"]), key=lambda row: row["name"])
-    named = [_without_port(text) for text in members]
-    _check_not_stale(own, listed, [name for name, _ in named])
+    member_list = own.ask(MEMBERS({"mesh": mesh or only_mesh(own)}))
+    others = sorted((row for row in member_list["members"] if not row["self"]), key=lambda row: row["name"])
+    targets = [_split_port(text) for text in members]
+    _reject_former_names(own, member_list, [name for name, _ in targets])
     if not dry_run:
-        mesh_id = listed["mesh"]["id"]
-        named = [(confirm_id_prefix(settings, mesh_id, name, "Upgrade {}", daemon=own), at) for name, at in named]
-    chosen = others if everybody else find_members(listed["members"], [name for name, _ in named])
-    ports = {row["node"]: port for row in chosen if port}
-    ports |= {find_members(listed["members"], [name])[0]["node"]: own_port for name, own_port in named if own_port}
-    logins = MemberLogins(own, listed, user, keys, ports)
+        mesh_id = member_list["mesh"]["id"]
+        targets = [
+            (confirm_id_prefix(settings, mesh_id, name, "Upgrade {}", daemon=own), ssh_port)
+            for name, ssh_port in targets
+        ]
+    selected = others if all_members else find_members(member_list["members"], [name for name, _ in targets])
+    ports = {row["node"]: port for row in selected if port}
+    ports |= {
+        find_members(member_list["members"], [name])[0]["node"]: ssh_port for name, ssh_port in targets if ssh_port
+    }
+    logins = MemberLogins(own, member_list, user, keys, ports)
     with common.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
-        upgrader = Upgrader(own, builds, listed["mesh"]["id"], logins.log_in, common.ask_password, dry_run)
-        rows = list(_upgrade_in_turn(upgrader, chosen))
+        upgrader = Upgrader(own, builds, member_list["mesh"]["id"], logins.log_in, common.ask_password, dry_run)
+        rows = list(_upgrade_in_turn(upgrader, selected))
     states = {row["state"] for row in rows}
     if not rows:
         report("note", "the mesh has no other member")
@@ -87,14 +92,14 @@ def upgrade(
     if states & {"upgraded", "planned"}:
         report("note", "a running wireguard-go keeps the tunnels up, and is upgraded only when smeg-node next stops")
     if settings.machine_format is not None:
-        settings.write({"mesh": listed["mesh"], "members": rows, "changed": "upgraded" in states})
+        settings.write({"mesh": member_list["mesh"], "members": rows, "changed": "upgraded" in states})
     if "failed" in states:
         return FAILED
-    return UNHEALTHY if "unreachable" in states or ("skipped" in states and not everybody) else 0
+    return UNHEALTHY if "unreachable" in states or ("skipped" in states and not all_members) else 0
 
 
-def _without_port(text: str) -> tuple[str, int | None]:
-    """The two parts of `MEMBER[:PORT]`."""
+def _split_port(text: str) -> tuple[str, int | None]:
+    """Split `MEMBER[:PORT]`."""
     name, colon, port = text.partition(":")
     if not colon:
         return name, None
@@ -103,29 +108,30 @@ def _without_port(text: str) -> tuple[str, int | None]:
     return name, int(port)
 
 
-def _check_not_stale(own: DaemonClient, listed: MemberList, texts: Sequence[str]) -> None:
-    """Raises `LocalError` if a text begins an id, but was the name of a former member. Only the daemon knows those."""
+def _reject_former_names(own: DaemonClient, member_list: MemberList, texts: Sequence[str]) -> None:
+    """Raise `LocalError` if a text matches as an id prefix, but is the name of a former member. Only the daemon knows
+    those names: its `identify` command fails for them."""
     for text in texts:
-        if find_members(listed["members"], [text])[0]["node"].startswith(text.lower()):
+        if find_members(member_list["members"], [text])[0]["node"].startswith(text.lower()):
             try:
-                own.ask(IDENTIFY({"mesh": listed["mesh"]["id"], "node": text}))
+                own.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
             except LocalError as error:
                 if error.problem.code != "unknown-command":
                     raise
 
 
 def _upgrade_in_turn(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:
-    """Prints the outcome for each member, and yields its fields for --json. A dry run goes on after a failure."""
-    stopped: Outcome | None = None
+    """Upgrade each member, print the outcome, and yield its fields for --json. A dry run continues after a failure."""
+    after_failure: Outcome | None = None
     for member in members:
         name = member["name"]
         row = {"name": name, "node": member["node"]}
         try:
-            outcome = stopped or upgrader.upgrade(member, partial(common.report_about, name))
+            outcome = after_failure or upgrader.upgrade(member, partial(common.report_about, name))
         except SmegError as error:
             common.report_failure(name, error.problem)
             yield {**row, **Outcome("failed", error.problem.message)._asdict(), "error": problem_fields(error.problem)}
-            stopped = None if upgrader.dry_run else Outcome("untouched", f"the upgrade has stopped at {name}")
+            after_failure = None if upgrader.dry_run else Outcome("untouched", f"the upgrade has stopped at {name}")
         except KeyboardInterrupt:
             if not upgrader.dry_run:
                 report("note", AUTO_ROLLBACK_NOTE)

@@ -1,7 +1,7 @@
-"""`smeg-cli down`, and the steps with which `smeg-cli up` undoes it.
+"""Implements `smeg-cli down`, and the steps with which `smeg-cli up` undoes it.
 
-`down` writes the file of `down_marker.py`, and stops the daemon. The service stays enabled, because the unit that
-restores the block of an exit at boot is enabled together with it.
+`down` writes a marker file that keeps the daemon from starting, and stops the daemon. The systemd service stays
+enabled, because the unit that restores the exit node's kill switch at boot is enabled together with it.
 """
 
 from __future__ import annotations
@@ -38,16 +38,16 @@ from smeg.steps.dependents import dependency_warnings
 
 _CLEAN_UP_SECONDS = 60.0
 _MARKER_TEXT = b"`smeg-cli down` has written this file. smeg-node does not run until `smeg-cli up` removes it.\n"
-_CHOICES = "`smeg-cli down --direct` lifts the kill switch, and `smeg-cli down --keep-block` keeps the internet blocked"
+_KILL_SWITCH_CHOICES = (
+    "`smeg-cli down --direct` lifts the kill switch, and `smeg-cli down --keep-block` keeps the internet blocked"
+)
 
 
 @click.command()
 @click.option("--direct", is_flag=True, help="If an exit node is in use, lift the kill switch until `up`.")
-@click.option(
-    "--keep-block",
-    is_flag=True,
-    help="If an exit node is in use, keep the kill switch on, which blocks the internet until `up`.",
-)
+@click.option("--keep-block", is_flag=True,
+              help="If an exit node is in use, keep the kill switch on, which blocks the internet until "
+                   "`up`.")  # fmt: skip
 @click.option("--yes", is_flag=True, help="Do not ask, even if you are logged in through the mesh.")
 @with_settings
 def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> None:
@@ -66,25 +66,25 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     config, was_down = load_config(None), is_down()
     folder = config.state_dir
     meshes = _running_meshes(settings)
-    lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
-    _check_not_ephemeral(lists)
-    warnings = [sentence for listed in lists for sentence in dependency_warnings(listed)]
+    member_lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
+    _check_not_ephemeral(member_lists)
+    warnings = [sentence for member_list in member_lists for sentence in dependency_warnings(member_list)]
     for warning in warnings:
         report("warning", warning)
-    if not yes and _is_login_through_mesh(lists):
+    if not yes and _is_login_through_mesh(member_lists):
         _confirm_losing_login(settings)
-    if not (direct or keep_block or was_down) and _blocks(config):
+    if not (direct or keep_block or was_down) and _is_kill_switch_enabled(config):
         _confirm_lifting(settings)
-    # The end of the login must not interrupt the remaining steps.
+    # Stopping the daemon may drop this ssh session, which must not interrupt the remaining steps.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     _write_marker()
     _stop(meshes)
     changed = not was_down
     if keep_block:
-        changed |= _restore_block(config)
+        changed |= _rearm_kill_switch(config)
     elif direct or not was_down:
         changed |= as_owner(folder, lambda: lift_kill_switch(folder), bool)
-    blocked = _blocks(config) and is_kill_switch_active()
+    blocked = _is_kill_switch_enabled(config) and is_kill_switch_active()
     result = {"down": True, "changed": changed, "blocked": blocked, "dependents": warnings}
     show_done(settings, result, "this machine is down, and stays a member; `smeg-cli up` connects it again")
     if blocked:
@@ -94,29 +94,30 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
 
 
 def undo_down() -> None:
-    """Let the daemon start again. The block of an exit comes first, so no traffic leaves directly while the daemon
-    looks for the exit. Raises `LocalError`, and the machine then stays down."""
+    """Let the daemon start again. The kill switch is restored first, so that no traffic leaks while the daemon connects
+    to the exit node. Raises `LocalError`, and the machine then stays down."""
     require_root("connect this machine again")
-    _restore_block(load_config(None))
+    _rearm_kill_switch(load_config(None))
     for marker in filter(os.path.lexists, MARKERS):
         with store_errors(f"remove {marker}"):
             marker.unlink()
             sync_folder(marker.parent)
 
 
-def _restore_block(config: Config) -> bool:
-    """Returns whether the block was lifted. Raises `LocalError` if its table cannot be loaded."""
+def _rearm_kill_switch(config: Config) -> bool:
+    """Restore a kill switch that `down` has lifted. Returns whether there was one. Raises `LocalError` if its nftables
+    table cannot be loaded."""
     folder = config.state_dir
-    was_lifted = as_owner(folder, lambda: restore_kill_switch(folder), bool)
+    changed = as_owner(folder, lambda: restore_kill_switch(folder), bool)
     try:
         as_owner(folder, lambda: restore_routing(config), object)
     except LocalError as error:
         report("warning", f"the kill switch's routing rules are incomplete: {error.problem.message}")
-    return was_lifted
+    return changed
 
 
 def _running_meshes(settings: CliSettings) -> list[MeshRow]:
-    """Empty if no daemon runs. Raises `LocalError` if `up` could not start the running daemon again."""
+    """The daemon's meshes; empty if it is not running. Raises `LocalError` if `up` could not start it again."""
     try:
         meshes = settings.ask(LIST_MESHES({}))["meshes"]
     except LocalError as error:
@@ -133,27 +134,27 @@ def _running_meshes(settings: CliSettings) -> list[MeshRow]:
     return meshes
 
 
-def _check_not_ephemeral(lists: list[MemberList]) -> None:
-    for listed in lists:
-        if any(row["self"] and row["ephemeral"] for row in listed["members"]):
-            message = f"this machine is an ephemeral member of {listed['mesh']['name']}, so it could not come back"
+def _check_not_ephemeral(member_lists: list[MemberList]) -> None:
+    for member_list in member_lists:
+        if any(row["self"] and row["ephemeral"] for row in member_list["members"]):
+            message = f"this machine is an ephemeral member of {member_list['mesh']['name']}, so it could not come back"
             raise LocalError("ephemeral", message, "to stop smeg-node and leave, run `smeg-cli service remove`")
 
 
-def _is_login_through_mesh(lists: list[MemberList]) -> bool:
-    """Whether ssh has come to this host's address in a mesh, or from a member or a device to another address."""
+def _is_login_through_mesh(member_lists: list[MemberList]) -> bool:
+    """Whether either end of the user's ssh connection is a mesh address."""
     if (login := ssh_login()) is None:
         return False
     in_mesh = {str(each.address) for each in ipv4_addresses() if each.in_mesh}
     in_mesh |= {str(each.address) for each in ipv6_addresses() if each.in_mesh}
-    for listed in lists:
-        for rows in (listed["members"], listed["statics"]):
+    for member_list in member_lists:
+        for rows in (member_list["members"], member_list["statics"]):
             in_mesh |= {address for row in rows for address in (row["address"], row.get("ipv4")) if address}
     return not in_mesh.isdisjoint((str(login.client), str(login.server)))
 
 
-def _blocks(config: Config) -> bool:
-    """Whether this host is set to block the internet traffic that bypasses its exit."""
+def _is_kill_switch_enabled(config: Config) -> bool:
+    """Whether this host is configured to block internet traffic that bypasses its exit node."""
     folder = config.state_dir
 
     def read() -> bool:
@@ -167,7 +168,7 @@ def _blocks(config: Config) -> bool:
 
 def _confirm_losing_login(settings: CliSettings) -> None:
     message = "you are logged in through the mesh, and need another way to this machine to run `up`"
-    if not _may_ask(settings):
+    if not _is_interactive(settings):
         raise LocalError("login-through-mesh", message, "to disconnect anyway, add --yes")
     report("warning", message)
     click.confirm("Disconnect anyway?", abort=True, err=True)
@@ -175,14 +176,14 @@ def _confirm_losing_login(settings: CliSettings) -> None:
 
 def _confirm_lifting(settings: CliSettings) -> None:
     message = "this machine uses an exit node, and its kill switch blocks direct internet traffic"
-    if not _may_ask(settings):
-        raise LocalError("exit-in-use", message, f"choose: {_CHOICES}")
+    if not _is_interactive(settings):
+        raise LocalError("exit-in-use", message, f"choose: {_KILL_SWITCH_CHOICES}")
     report("warning", message)
     report("hint", "to keep the kill switch on, answer no, and run `smeg-cli down --keep-block`")
     click.confirm("Lift the kill switch until `up`?", abort=True, err=True)
 
 
-def _may_ask(settings: CliSettings) -> bool:
+def _is_interactive(settings: CliSettings) -> bool:
     return settings.machine_format is None and os.isatty(0) and os.isatty(2)
 
 
@@ -203,18 +204,18 @@ def _write_marker() -> None:
 def _stop(meshes: list[MeshRow]) -> None:
     """Stop the daemon, and check that its interfaces are gone. Raises `LocalError`."""
     node_service().stop()
-    with suppress(OSError):
+    with suppress(OSError):  # The expected case: nothing listens on the socket any more.
         pid = listener_at(SOCKET).pid
         message = f"smeg-node (process {pid}) is still running, because it was not started by systemd"
         raise LocalError("stop-failed", message, f"stop it with `sudo kill -INT {pid}`, and run this command again")
 
-    def left() -> set[str]:
+    def remaining_interfaces() -> set[str]:
         return mesh_interfaces() & {mesh["interface"] for mesh in meshes} if meshes else mesh_interfaces()
 
-    if left():
-        # A daemon that was killed has left its tunnels.
+    if remaining_interfaces():
+        # A daemon that was killed leaves its interfaces behind.
         error = run([str(program()), "--clean-up"], timeout=_CLEAN_UP_SECONDS).error
-        if names := sorted(left()):
+        if names := sorted(remaining_interfaces()):
             message = f"smeg-node is stopped, but {', '.join(names)} can still carry traffic"
             hint = f"run `ip link delete {names[0]}`, and then this command again"
             raise LocalError("stop-failed", f"{message}: {error}" if error else message, hint)

@@ -1,4 +1,4 @@
-"""The step of `smeg-cli up --ipv4-address` that finds out whether the node has taken the address."""
+"""Waits until the node has claimed the address from `smeg-cli up --ipv4-address`, or reports why it cannot."""
 
 from __future__ import annotations
 
@@ -14,24 +14,27 @@ from smeg.problems.routes import IPV4_TAKEN, IPV4_UNFIT, IPV4_UNUSED
 from smeg.steps.polling import poll_for
 
 _TIMEOUT = 15.0
-"""In seconds. A newcomer first needs the documents of the mesh."""
-_SETTLING = 1.0
-"""Seconds for which `status` may still be about the former choice."""
+"""In seconds. A new member must first sync the state of the mesh."""
+_STALE_STATUS_SECONDS = 1.0
+"""For this long, `status` may still report on the previously requested address."""
 _REFUSALS = (IPV4_TAKEN.code, IPV4_UNFIT.code, IPV4_UNUSED.code)
 
 
-def await_address(settings: CliSettings, mesh: str, chosen: str) -> dict[str, Any]:
-    """The fields for the result of `up`: this node's IPv4 address, and the reason if it is not the chosen one."""
+def await_address(settings: CliSettings, mesh: str, requested: str) -> dict[str, Any]:
+    """The result fields of `up`: this node's IPv4 address, and the reason if its host part is not the requested one."""
     address, refusal = None, ""
-    settled_at = time.monotonic() + _SETTLING
+    fresh_at = time.monotonic() + _STALE_STATUS_SECONDS
     for _ in poll_for(_TIMEOUT):
         rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
         address = next((row.get("ipv4") for row in rows if row.get("self")), None)
-        if chosen == "auto" or (address and number_of(IPv4Address(address)) == number_of(IPv4Address(chosen))):
+        if requested == "auto" or (address and number_of(IPv4Address(address)) == number_of(IPv4Address(requested))):
             return {"ipv4": address}
         status = settings.ask(STATUS({"mesh": mesh}))
-        found = (each for each in (*status["problems"], *status.get("notes", [])) if each["code"] in _REFUSALS)
-        refusal = next((f"{each['message']}; {each['hint']}" for each in found), "")
-        if refusal and time.monotonic() >= settled_at:
+        refusals = (each for each in (*status["problems"], *status.get("notes", [])) if each["code"] in _REFUSALS)
+        refusal = next((f"{each['message']}; {each['hint']}" for each in refusals), "")
+        if refusal and time.monotonic() >= fresh_at:
             break
-    return {"ipv4": address, "ipv4_refusal": refusal or f"this node has not taken {chosen} yet; see `smeg-cli status`"}
+    return {
+        "ipv4": address,
+        "ipv4_refusal": refusal or f"this node has not taken {requested} yet; see `smeg-cli status`",
+    }

@@ -1,5 +1,8 @@
-"""The step of `smeg-cli up` that gets this machine into a mesh: by an invitation, by the daemon's configured token, or
-by creating one."""
+"""Joins a mesh for `smeg-cli up`, by an invitation or the daemon's configured token, or else creates one.
+
+An invitation is a join token, or a short one-time code that is exchanged for a token at the inviting machine. The
+results are fields of `up --json`: `did` is `joined` or `made`, and `already` is set if this node was a member before.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +13,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
+from smeg.cli.membership import token_cache
 from smeg.cli.membership.join import has_inviter, report_clock_skew
 from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
-from smeg.cli.membership.token_cache import (
-    caching_token_on_failure,
-    join_request_for,
-    remove_cached_token,
-    try_cache_token,
-)
 from smeg.cli.parameters import eviction_message
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import LIST_TOKENS
@@ -36,64 +34,63 @@ from smeg.steps.new_mesh import create_mesh
 from smeg.steps.polling import poll_for, poll_until
 
 DEFAULT_MESH = "home"
-"""The default name of a new mesh."""
 _START_TIMEOUT_SECONDS = 30.0
-"""For a mesh that the daemon is starting."""
+"""How long to wait for a mesh that the daemon is still starting."""
 _CONTACT_TIMEOUT_SECONDS = 10.0
-"""For a daemon that has just started to hear from a member."""
+"""How long a daemon that has just started may take to hear from a member."""
 _RETRY_INTERVAL_SECONDS = 1.0
 _T = TypeVar("_T")
 
 
 def join(settings: CliSettings, invitation: str | Code, deadline: float | None) -> dict[str, Any]:
-    """Join a mesh. If the code is used up, but its machine is a living member of a mesh here, returns that mesh.
+    """Join a mesh. If the code is used up, but a live member of one of our meshes issued it, return that mesh.
 
-    Until the monotonic time `deadline`, this is tried again while nobody answers. Without one, it is tried once.
+    While no member responds, this retries until the monotonic time `deadline`. With None, it tries once.
     """
 
-    def arguments() -> JoinMeshRequest | str:
+    def request_or_joined_mesh() -> JoinMeshRequest | str:
         try:
-            return join_request_for(settings.ask, invitation)
+            return token_cache.join_request_for(settings.ask, invitation)
         except LocalError as error:
             is_used_code = error.problem.code in ("code-over", "code-unanswered")
             if is_used_code and isinstance(invitation, Code) and (name := _mesh_joined_with(settings, invitation)):
                 return name
             raise
 
-    request = _repeated(arguments, ("code-unanswered",), deadline or 0.0)
+    request = _retry(request_or_joined_mesh, ("code-unanswered",), deadline or 0.0)
     if isinstance(request, str):
-        return find_or_create_mesh(settings, request, deadline)
+        return find_or_create_mesh(settings, name=request, deadline=deadline)
 
-    def ask() -> dict[str, Any]:
+    def send_join() -> dict[str, Any]:
         timeout = None if deadline is None else max(round(deadline - time.monotonic()), _RETRY_INTERVAL_SECONDS)
         return {"did": "joined", **replace(settings, timeout=timeout).ask(JOIN_MESH(request))}
 
     # If this node is already in the mesh, its daemon may still be starting.
-    passing = ("mesh-not-ready",) if deadline is None else ("mesh-not-ready", "no-answer")
-    with caching_token_on_failure(invitation, request):
-        left = _leave_empty(settings, request["token"])
+    transient_codes = ("mesh-not-ready",) if deadline is None else ("mesh-not-ready", "no-answer")
+    with token_cache.caching_token_on_failure(invitation, request):
+        left = _leave_empty_namesakes(settings, request["token"])
         handle_mesh_name_conflict(settings, request["token"])
-        membership = _repeated(ask, passing, deadline or time.monotonic() + _START_TIMEOUT_SECONDS)
+        membership = _retry(send_join, transient_codes, deadline or time.monotonic() + _START_TIMEOUT_SECONDS)
     if membership.get("already"):
-        # The daemon has only begun to dial the token's contacts. `up` forgets the token when a member answers.
-        try_cache_token(invitation, request)
+        # The daemon has only begun to connect to the token's peers. `up` removes the cached token once one replies.
+        token_cache.try_cache_token(invitation, request)
     else:
-        remove_cached_token(invitation)
+        token_cache.remove_cached_token(invitation)
     report_clock_skew(request["token"])
     return {**membership, "left": left}
 
 
-def _repeated(step: Callable[[], _T], passing: Collection[str], deadline: float) -> _T:
-    """Take a step again until the deadline, while it fails with one of the codes `passing`. Raises the last error."""
+def _retry(attempt: Callable[[], _T], transient_codes: Collection[str], deadline: float) -> _T:
+    """Call `attempt` until the deadline, as long as it fails with one of `transient_codes`. Raises the last error."""
     failure: LocalError | None = None
     for _ in poll_until(deadline, _RETRY_INTERVAL_SECONDS):
         try:
-            return step()
+            return attempt()
         except LocalError as error:
             if error.problem.code == "timeout" and failure is not None:
-                # The time ran out during an attempt. The one before says more.
+                # The deadline interrupted this attempt. The previous error is more informative.
                 break
-            if error.problem.code not in passing:
+            if error.problem.code not in transient_codes:
                 raise
             failure = error
     assert failure is not None
@@ -101,43 +98,43 @@ def _repeated(step: Callable[[], _T], passing: Collection[str], deadline: float)
 
 
 def _await_configured_join(settings: CliSettings, deadline: float | None) -> bool:
-    """Wait while the daemon joins by its configured token. Returns whether it was doing so. Raises `LocalError` with
-    the daemon's reason if it does not succeed in time."""
+    """Wait while the daemon joins with its configured token. Returns whether such a join was pending. Raises
+    `LocalError` with the daemon's reason if it does not succeed in time."""
     waited = False
 
-    def check() -> None:
+    def raise_if_not_joined() -> None:
         nonlocal waited
         for problem in settings.ask(STATUS({})).get("problems", []):
             if problem["code"] in (NOT_JOINED.code, STAYS_OUT.code):
                 waited = True
                 raise LocalError(problem["code"], problem["message"], problem["hint"])
 
-    _repeated(check, (NOT_JOINED.code,), deadline or time.monotonic() + JOIN_MESH.timeout_seconds)
+    _retry(raise_if_not_joined, (NOT_JOINED.code,), deadline or time.monotonic() + JOIN_MESH.timeout_seconds)
     return waited
 
 
-def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
-    """Leave an empty mesh that an earlier `up` without a code created here by mistake.
+def _leave_empty_namesakes(settings: CliSettings, token: str) -> list[dict[str, Any]]:
+    """Leave the empty meshes that have the name of the token's mesh, and return them.
 
-    Such a mesh has the same name as the one to join, and this node is its only member. It has no devices, and no valid
-    tokens except those behind short codes.
+    `up` creates such a mesh if it is run without a code by mistake. Empty means no other member, no device, and no
+    valid token except those behind short codes.
     """
-    wanted = read_token(token)
+    invitation = read_token(token)
     left = []
     for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
         reference: InMesh = {"mesh": mesh["id"]}
-        if mesh["id"] == wanted.mesh or mesh.get("name") != wanted.name or mesh.get("members") != 1:
+        if mesh["id"] == invitation.mesh or mesh.get("name") != invitation.name or mesh.get("members") != 1:
             continue
         tokens = settings.ask(LIST_TOKENS(reference)).get("tokens", [])
-        invited = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
-        if not invited and not settings.ask(MEMBERS({"mesh": mesh["id"]})).get("statics"):
+        has_valid_token = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
+        if not has_valid_token and not settings.ask(MEMBERS({"mesh": mesh["id"]})).get("statics"):
             left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask(LEAVE_MESH(reference))})
     return left
 
 
 def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
-    """The name of this node's mesh that has a living member at the address in a code, if there is one. If that member
-    does not answer, the user needs the new code, and has to learn why it has failed."""
+    """The name of this node's mesh in which the issuer of `code` is a live member, if any. An offline issuer does not
+    count: then the user really needs the new code, and must see why it failed."""
     with suppress(SmegError):
         for mesh in _active_meshes(settings, None):
             for _ in poll_for(_CONTACT_TIMEOUT_SECONDS):
@@ -150,8 +147,8 @@ def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
 
 
 def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float | None) -> dict[str, Any]:
-    """The mesh of this name, or any mesh if `name` is None. Creates one if there is none, and no token is
-    configured."""
+    """This node's mesh called `name`, or any mesh if `name` is None. If there is none, joins with the configured token
+    or, without one, creates a mesh."""
     has_joined = name is None and _await_configured_join(settings, deadline)
     meshes = _active_meshes(settings, name)
     if not meshes:
@@ -170,7 +167,6 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
 
 
 def check_not_evicted(settings: CliSettings) -> None:
-    """Raise `LocalError` if this node was evicted from a mesh."""
     if reason := eviction_message(settings):
         hint = "ask an admin for a code, or create a mesh of your own with `smeg-cli up --mesh NAME`"
         raise LocalError("evicted", reason, hint)

@@ -1,10 +1,8 @@
-"""`smeg-cli up`: starts smeg-node, creates or joins a mesh, and tests it. It can be run again at any time.
+"""Implements `smeg-cli up`, which starts smeg-node, creates or joins a mesh, and tests it. The command is idempotent.
 
-The steps are: write the options into the configuration (`smeg/cli/daemon/config_update.py`); start the daemon
-(`smeg/cli/daemon/process.py`); join with the invitation, or else find or create a mesh
-(`smeg/cli/setup/join_or_create.py`); ping some members; wait for their names (`smeg/cli/network/dns_wait.py`); and
-print a code for the next machine (`smeg/steps/inviting.py`), with the commands that open the firewall
-(`smeg/steps/doctor.py`).
+It writes its options to the configuration file, starts the daemon, and joins with the invitation or else finds or
+creates a mesh (`join_or_create.py`). Then it pings some members, waits for their DNS names, and prints a short one-time
+join code for the next machine, with the commands that open the firewall for it.
 """
 
 from __future__ import annotations
@@ -54,14 +52,15 @@ from smeg.steps.granting import hint_with_admins
 from smeg.steps.inviting import may_be_admin, new_code, private_address_note
 from smeg.steps.polling import poll_for
 
-_TIMEOUT = 30.0
-"""Seconds to wait for the first answer to a ping, without --timeout."""
+_FIRST_REPLY_TIMEOUT = 30.0
+"""Seconds to wait for the first member to reply to a ping, unless --timeout is given."""
 _OTHERS_TIMEOUT = 5.0
-"""Seconds to wait for the other members after the first one has answered."""
+"""Seconds to wait for the other members after the first has replied."""
 _FIRST_PING_TIMEOUT = 1.0
-"""Seconds to wait for an echo reply. Each further round waits twice as long, because the connection may be slow."""
+"""Seconds to wait for an echo reply. It doubles each round, because the link may be slow."""
 _MAX_PING_TIMEOUT = 4.0
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
+"""By the field `did` of the result."""
 
 
 def _endpoint(text: str) -> str:
@@ -73,12 +72,10 @@ def _endpoint(text: str) -> str:
 
 @click.command()
 @click.argument("invitation", type=FileOrText(), required=False, metavar="[CODE|FILE]")
-@click.option(
-    "--mesh", type=name_type, metavar="NAME", help=f"The name of the mesh to create. Default: {DEFAULT_MESH}."
-)
-@click.option(
-    "--name", type=name_type, metavar="NAME", help="The name of this machine in its meshes. Default: its host name."
-)
+@click.option("--mesh", type=name_type, metavar="NAME",
+              help=f"The name of the mesh to create. Default: {DEFAULT_MESH}.")  # fmt: skip
+@click.option("--name", type=name_type, metavar="NAME",
+              help="The name of this machine in its meshes. Default: its host name.")  # fmt: skip
 @click.option("--role", type=one_of(["auto", "peer", "client"]),
               help="A peer accepts connections and relays for others; a client only connects out. Default: auto, "
                    "which is peer if others can reach this machine.")  # fmt: skip
@@ -113,25 +110,25 @@ def up(
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
     code_or_token = None if invitation is None else read_invitation(invitation)
     options = {"name": name, "role": role, "publicEndpoint": public_endpoint}
-    values = {key: value for key, value in options.items() if value is not None}
+    config_values = {key: value for key, value in options.items() if value is not None}
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
     if settings.control_socket == SOCKET and is_down():
-        # This module loads pyroute2, which is slow to import.
+        # Imported late: it loads pyroute2, which is slow.
         from smeg.cli.setup.down import undo_down
 
         undo_down()
         no_invite = True
-    service = start_daemon(settings, values)
+    service = start_daemon(settings, config_values)
     if code_or_token is None:
         membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
     else:
         membership = join(settings, code_or_token, deadline)
-    mesh_id = str(membership["mesh"]["id"])
-    chosen: dict[str, Any] = {}
+    mesh_id, mesh_name = str(membership["mesh"]["id"]), str(membership["mesh"]["name"])
+    ipv4_fields: dict[str, Any] = {}
     if ipv4_address is not None:
-        is_named = code_or_token is not None or mesh is not None
-        service["changed"] |= _set_address(settings, membership["mesh"], is_named, ipv4_address)
-        chosen = await_address(settings, mesh_id, ipv4_address)
+        is_mesh_explicit = code_or_token is not None or mesh is not None
+        service["changed"] |= _set_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
+        ipv4_fields = await_address(settings, mesh_id, ipv4_address)
     has_joined = membership.get("did") == "joined"
     try:
         reached, silent = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
@@ -139,60 +136,61 @@ def up(
         if error.problem.code == "unknown-mesh":
             check_not_evicted(settings)
         raise
-    if code_or_token is not None and (reached or not silent):
+    is_isolated = bool(silent) and not reached
+    if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
-    name_hints = await_names(settings, reached, str(membership["mesh"]["name"]))
+    name_hints = await_names(settings, reached, mesh_name)
     await_own_name(settings, mesh_id)
-    names = dns_names(settings, mesh_id)
-    others = _other_members(settings, mesh_id) if names else {}
+    dns_name_of = dns_names(settings, mesh_id)
+    address_of = _other_members(settings, mesh_id) if dns_name_of else {}
     result = {
         **membership,
         **service,
-        **chosen,
+        **ipv4_fields,
         "changed": service["changed"] or not membership.get("already"),
-        "dns_name": names.get(str(membership.get("address"))),
+        "dns_name": dns_name_of.get(str(membership.get("address"))),
         "reached": reached,
-        "reached_as": [names.get(others.get(each, ""), each) for each in reached],
-        "silent": silent,
-        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
+        "reached_as": [dns_name_of.get(address_of.get(each, ""), each) for each in reached],
+        "silent": silent,  # The members that did not reply.
+        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if is_isolated else [],
         **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
         "namesake": _name_conflict(settings),
         "name_hints": name_hints,
-        "confined": lan_only_hint(settings.ask, mesh_id, str(membership["mesh"]["name"]), has_joined),
-        "left": membership.get("left", []),
+        "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),  # Only the LAN can connect.
+        "left": membership.get("left", []),  # Empty meshes of the same name that this node left before it joined.
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
         "viewer": _user_needing_sudo(),
     }
-    settings.show(result, partial(_show_result, invites=not no_invite, ask=settings.ask))
-    return UNHEALTHY if silent and not reached else 0
+    settings.show(result, partial(_show_result, wants_invite=not no_invite, ask=settings.ask))
+    return UNHEALTHY if is_isolated else 0
 
 
-def start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, Any]:
-    """Make sure that smeg-node runs and has these values in its configuration."""
+def start_daemon(settings: CliSettings, config_values: Mapping[str, str]) -> dict[str, Any]:
+    """Ensure that smeg-node runs, with these values in its configuration. Returns the fields of `ensure_running`."""
     if not daemon_answers(settings):
         check_may_start()
         _check_ipv6(is_running=False)
-        update_config(values)
+        update_config(config_values)
         return ensure_running(settings)
     if settings.socket is None:
         _check_ipv6(is_running=True)
-    is_updated = bool(values) and _reconfigure(settings, values)
+    is_updated = bool(config_values) and _reconfigure(settings, config_values)
     service = ensure_running(settings)
     return {**service, "changed": service["changed"] or is_updated}
 
 
-def _set_address(settings: CliSettings, mesh: MeshName, is_named: bool, address: str) -> bool:
-    """Set `ipv4Address` for this mesh alone. Returns whether that changes the configuration."""
+def _set_address(settings: CliSettings, mesh: MeshName, is_mesh_explicit: bool, address: str) -> bool:
+    """Set `ipv4Address` for this mesh only. Returns whether the configuration changed."""
     names = [row.get("name") for row in settings.ask(LIST_MESHES({})).get("meshes", [])]
-    if len(names) > 1 and not is_named:
+    if len(names) > 1 and not is_mesh_explicit:
         raise click.UsageError("this machine is in several meshes, so --ipv4-address needs --mesh NAME")
     name = mesh["name"] if names.count(mesh["name"]) == 1 else mesh["id"]
     return _reconfigure(settings, {"ipv4Address": address}, {"id": mesh["id"], "name": name})
 
 
-def _reconfigure(settings: CliSettings, values: Mapping[str, str], mesh: MeshName | None = None) -> bool:
-    """Make a running smeg-node use these values. Returns whether its configuration had to be changed."""
-    is_updated = update_config(values, mesh)
+def _reconfigure(settings: CliSettings, config_values: Mapping[str, str], mesh: MeshName | None = None) -> bool:
+    """Write the values, and reload or restart the running daemon. Returns whether the configuration changed."""
+    is_updated = update_config(config_values, mesh)
     if is_updated:
         reloaded = settings.ask(RELOAD({}))
         if reloaded.get("restart"):
@@ -204,8 +202,8 @@ def _reconfigure(settings: CliSettings, values: Mapping[str, str], mesh: MeshNam
 
 
 def _check_ipv6(is_running: bool) -> None:
-    """Raises `LocalError` if a mesh could not work on this host. Its owner may have turned IPv6 on for the mesh's
-    interface alone, so a member is refused only when its daemon has shown otherwise."""
+    """Raise `LocalError` if IPv6 is disabled. It may be enabled only on a mesh's interface, which exists only while the
+    daemon runs. So a node that has a mesh is not refused before its daemon has started."""
     state = ipv6_state()
     if state == "on" or any(ipv6_state(interface) == "on" for interface in mesh_interfaces()):
         return
@@ -216,15 +214,13 @@ def _check_ipv6(is_running: bool) -> None:
 
 
 def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
-    """The ids of other meshes in which this node is the only member. `up` creates such a mesh if it is run without a
-    code by mistake."""
+    """The ids of the other meshes with no other member, as `up` creates one if it is run without a code by mistake."""
     rows = settings.ask(LIST_MESHES({})).get("meshes", [])
     return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
 
 
 def _name_conflict(settings: CliSettings) -> str:
-    """The note from `status` if another member has the same name as this machine. New machines often share a default
-    name."""
+    """The note from `status` if another member has this machine's name, as is common with default host names."""
     notes = settings.ask(STATUS({})).get("notes", [])
     return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == "name-shared"), "")
 
@@ -232,14 +228,12 @@ def _name_conflict(settings: CliSettings) -> str:
 def _ping_members(
     settings: CliSettings, mesh: str, others_exist: bool, deadline: float | None
 ) -> tuple[list[str], list[str]]:
-    """Ping some members. Returns the names of those that answer, and of those that do not.
-
-    With `others_exist`, this also waits while the daemon does not know any other member yet.
-    """
+    """Ping some members. Returns the names of those that reply, and of those that do not. With `others_exist`, an empty
+    member list means that the daemon has not synced yet, so polling continues."""
     reached: list[str] = []
     timeout = _FIRST_PING_TIMEOUT
     others_deadline = math.inf
-    for _ in poll_for(_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)):
+    for _ in poll_for(_FIRST_REPLY_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)):
         others = _other_members(settings, mesh)
         if not others and not others_exist:
             return [], []
@@ -254,8 +248,8 @@ def _ping_members(
 
 
 def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
-    """The command for the next machine if this node may invite, a note about it, and commands that open the
-    firewall."""
+    """The result fields `next` (the join command for the next machine, if this node may invite), `note` (advice about
+    that command) and `closed` (commands that open the firewall)."""
     if not may_be_admin(settings.ask, mesh):
         return _without_code(settings)
     try:
@@ -267,6 +261,7 @@ def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
 
 
 def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:
+    """The fields of `_next_steps` if no join code is created."""
     return {"next": "", "note": note, "closed": commands_to_open_ports(settings.ask) if _has_public_address() else []}
 
 
@@ -277,7 +272,7 @@ def _has_public_address() -> bool:
 
 
 def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
-    """The addresses of other members by name. Only live members are included, if there are any."""
+    """The addresses of up to `MAX_PINGED` other members, by name. Offline members count only if none is alive."""
     rows = [row for row in settings.ask(MEMBERS({"mesh": mesh})).get("members", []) if row.get("self") is not True]
     alive = [row for row in rows if row.get("state") == "alive"]
     return {str(row.get("name")): str(row.get("address")) for row in (alive or rows)[:MAX_PINGED]}
@@ -289,7 +284,7 @@ def _user_needing_sudo() -> str:
     return "" if user == "root" or is_listed(user, VIEWERS) else user
 
 
-def _show_result(result: Mapping[str, Any], invites: bool, ask: Ask) -> None:
+def _show_result(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> None:
     mesh = str(result["mesh"]["name"])
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
     ending = f" as {sanitise(result['dns_name'])}.\n" if result["dns_name"] else ". "
@@ -338,6 +333,6 @@ def _show_result(result: Mapping[str, Any], invites: bool, ask: Ask) -> None:
         print_message("To join an existing mesh instead, run the command that `up` prints on a member.")
     if result["note"]:
         report("hint", result["note"])
-    elif invites and not result["next"]:
+    elif wants_invite and not result["next"]:
         advice = f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine."
         print_message(hint_with_admins(ask, str(result["mesh"]["id"]), advice))
