@@ -1,14 +1,14 @@
-"""Keeps one WireGuard interface as its mesh needs it. This is the logic of the WireGuard device actor.
+"""Reconciles one WireGuard interface with the state of its mesh. This is the logic of the WireGuard device actor.
 
-1. Each message about the mesh goes to the planner (`smeg/interface/interface_planner.py`), which may become outdated.
-2. When the inbox is empty, the planner updates the desired state, and `Interface.apply` applies the differences.
-3. The monitor (`monitor.py`) starts handshakes with the new peers, and watches whether they answer.
+1. Each message about the mesh goes to the planner (`interface_planner.py`), which notes whether anything has changed.
+2. When the inbox is empty, the planner computes the desired state (the *plan*), and `Interface.apply` applies it.
+3. The monitor (`monitor.py`) starts handshakes with the new peers, and checks whether they answer.
 
-After a boot, the first plan waits until the table of the rules is in the kernel (`InterfaceFirewalled`).
-A failure is retried after 5 s. Every 30 s the interface is read, in case another program has changed it.
+After a boot, the first plan waits until the access rules (ACL) are in the kernel (`InterfaceFirewalled`). A failure is
+retried after 5 s. Every 30 s the interface is read, in case another process has changed it.
 
-Plans are throttled. A node that joins a mesh learns of thousands of members within a second or two, and where relays
-decrypt, each plan looks at all of them. So the larger the mesh, the longer the pause between two plans.
+Plans are throttled, the more the larger the mesh is: a node that joins learns of thousands of members within a second
+or two, and with members of older versions each plan has to look at all of them.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ LONGEST_PAUSE = 1.0
 URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted, m.DevicesServed)
 """Messages that end the pause, because other members already rely on the change."""
 KEEP_ADOPTED = 10.0
-"""Seconds for which the first plan for the interface of an earlier daemon waits for the routes and the static clients,
-once the members are known. Without them, it would remove what the next plan adds again."""
+"""Seconds for which the first plan for an interface adopted from the previous daemon waits for the routes and the
+devices, once the members are known. Without them, it would remove what the next plan adds again."""
 
 
 class InterfaceController:
@@ -62,12 +62,13 @@ class InterfaceController:
         self._check_at = inf
         self._paused_until = -inf
         self._retry_at = -inf
-        self._keep_adopted_until: float | None = -inf
-        """None while the interface has the tunnels of an earlier daemon, and the members are not known yet."""
+        self._is_adopting = False
+        """Whether the interface has the tunnels of the previous daemon, and the members are not known yet."""
+        self._keep_adopted_until = -inf
         self._awaited: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
         """The messages that an adopted interface still waits for."""
         self._awaits_firewall = awaits_firewall
-        """Whether tunnels would let in what the rules forbid, because the table of the rules may still be missing."""
+        """Whether the access rules may still be missing in the kernel, so that tunnels would bypass them."""
         self._has_applied = False
         self._failure: Problem | None = None
         """Why the last attempt to open or change the interface has failed."""
@@ -82,27 +83,30 @@ class InterfaceController:
         self._host.handle(message)
         match message:
             case m.MembersChanged():
-                return [*self._planner.inherited_paths()]
+                return [*self._planner.take_inherited_paths()]
             case m.InterfaceFirewalled() if message.interface == self._interface.name:
                 self._awaits_firewall = False
             case m.DuplicatePaused() if self._interface.is_open:
-                # The other ends may have replaced these sessions by sessions with the twin.
+                # The other ends may have replaced these sessions by sessions with the duplicate of this node.
                 for key, tunnel in self._interface.read_stats().items():
                     if has_session(tunnel):
                         self._monitor.handle(m.RestartTunnel(self._mesh, key), now)
             case m.HostnameResolved():
                 self._planner.choose_endpoints_again(self._interface.planned, now)
             case m.Readable(descriptors):
-                # If neither the port nor a change of the host has woken the actor, a packet on the interface has.
                 is_only_port = bool(descriptors) and descriptors <= self._monitor.port.descriptors
-                if self._monitor.port.receive(now) or not (is_only_port or self._watch.notice_changes(now)):
+                needs_poll = self._monitor.port.receive(now)
+                if not needs_poll and not is_only_port:
+                    # If no change of the host has woken the actor either, a packet on the interface has.
+                    needs_poll = not self._watch.notice_changes(now)
+                if needs_poll:
                     self._monitor.poll_soon(now)
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        return [*self._keep_interface(schedule), m.PathStates(self._mesh, self._planner.view.states)]
+        return [*self._reconcile(schedule), m.PathStates(self._mesh, self._planner.view.states)]
 
-    def _keep_interface(self, schedule: Schedule) -> list[Message]:
+    def _reconcile(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         out: list[Message] = []
         if schedule.is_due(self._check_at):
@@ -113,7 +117,7 @@ class InterfaceController:
         self._former.act(schedule)
         if not self._interface.is_open:
             return out
-        if self._is_plan_due(schedule):
+        if self._poll_plan_due(schedule):
             return out + self._plan(now)
         for message in self._monitor.act(schedule):
             self._planner.handle(message)
@@ -123,8 +127,6 @@ class InterfaceController:
     def problems(self) -> list[Problem]:
         failure = [self._failure] if self._failure is not None else []
         return [*failure, *self._endpoint_problems, *self._monitor.port.problems]
-
-    # Creating and removing the interface. The actor runs the user's hooks around these steps.
 
     def open(self, now: float) -> list[Message]:
         """Create the interface, or adopt the one that an earlier daemon has left."""
@@ -138,7 +140,7 @@ class InterfaceController:
         self._failure = None
         self._retry_at = -inf
         self._check_at = now + CHECK_INTERVAL
-        self._keep_adopted_until = None if state.peers else -inf
+        self._is_adopting, self._keep_adopted_until = bool(state.peers), -inf
         self._awaits_firewall &= not state.peers
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
         self._watch.listen()
@@ -154,10 +156,10 @@ class InterfaceController:
             former_interface=self._former.name,
             program_version=interface.program_version(),
         )
-        return [ready, *self._planner.inherited_paths()]
+        return [ready, *self._planner.take_inherited_paths()]
 
     def poll_reopen_due(self, schedule: Schedule) -> bool:
-        """Whether to call `open` again, because it has failed or another program has removed the interface."""
+        """Whether to call `open` again, because it has failed or another process has removed the interface."""
         if not schedule.is_due(self._reopen_at):
             return False
         self._reopen_at = inf
@@ -169,16 +171,14 @@ class InterfaceController:
         self._monitor.port.stop_relaying()
         self._interface.close()
 
-    # Keeping the interface as it should be.
-
-    def _is_plan_due(self, schedule: Schedule) -> bool:
+    def _poll_plan_due(self, schedule: Schedule) -> bool:
         if self._awaits_firewall or not (self._planner.is_outdated or self._interface.needs_plan):
             return False
         if self._interface.needs_plan:
             self._paused_until = -inf
-        if self._keep_adopted_until is None and self._planner.view.members:
-            self._keep_adopted_until = schedule.now + KEEP_ADOPTED
-        keep_until = self._keep_adopted_until if self._awaited and self._keep_adopted_until is not None else -inf
+        if self._is_adopting and self._planner.view.members:
+            self._is_adopting, self._keep_adopted_until = False, schedule.now + KEEP_ADOPTED
+        keep_until = self._keep_adopted_until if self._awaited else -inf
         return schedule.is_due(max(self._paused_until, self._retry_at, keep_until))
 
     def _plan(self, now: float) -> list[Message]:
@@ -187,7 +187,7 @@ class InterfaceController:
         self._paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
         interface.needs_plan = False
         relays_before = planner.relayed
-        state = planner.state(now)
+        state = planner.update_plan(now)
         if state is None:
             return []
         key_is_published = state.public_key == interface.public_key
@@ -206,7 +206,7 @@ class InterfaceController:
             self._former.mirror(planner.reported_state(), planner.view, now)
         self._monitor.plan_applied(added, now)
         out = self._update_host()
-        # If an earlier daemon has left the interface as it should be, there are no operations, but it is reported once.
+        # An adopted interface may need no operations, but it is still reported once.
         if operations or not self._has_applied:
             self._has_applied = True
             counts = dict(interface.operation_counts)
@@ -227,8 +227,8 @@ class InterfaceController:
         if not self._interface.is_open:
             return []
         self._planner.choose_endpoints_again(self._interface.planned, now)
-        if not self._interface.is_unchanged():
-            self._planner.is_outdated = True
+        is_as_planned = self._interface.reload()
+        self._planner.is_outdated |= not is_as_planned
         return self._update_host()
 
     def _update_host(self) -> list[Message]:

@@ -1,4 +1,4 @@
-"""Lets several parts of one actor wait for their own descriptors. The actor's inbox waits for all of them together."""
+"""Lets several parts of one actor poll their own file descriptors. The actor's inbox polls the union of them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class Descriptors:
         self._is_closed = False
 
     def part(self) -> Watch:
-        """Returns the function for one part of the actor. It does not change what the other parts wait for."""
+        """Register another part of the actor, and return the function that sets its descriptors."""
         number = len(self._parts)
         self._parts.append(())
 

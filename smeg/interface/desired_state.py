@@ -1,14 +1,14 @@
-"""Computes what this node's interface in one mesh should look like: a pure function of members, liveness and routes.
+"""Computes the desired state of this node's interface in one mesh: a pure function of members, liveness and routes.
 
-`smeg/paths/derived_paths.py` works out with which members this node has tunnels, and which tunnel leads to which
-member. The prefixes behind a member go into the same tunnel as its address, as the chosen routes say. A pruned member
-gets no routes, so none leads into a dead tunnel.
+`smeg/paths/derived_paths.py` determines the *neighbours*, the members that become WireGuard peers, and which tunnel
+leads to which member. The prefixes that are routed through a member go into the same tunnel as its address. A pruned
+member gets no routes, so none leads into a dead tunnel. *Static clients* are devices, such as phones.
 
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
-peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route
-for this node's own packets may give the same prefix to two peers. Then the route for forwarded packets counts for both.
+peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route for
+this node's own packets may give the same prefix to two peers. Then the route for forwarded packets counts for both.
 
-A daemon gets the same result from `planned_peers.py`, which uses the parts of this file for only a few members.
+The daemon computes the same result incrementally, with `planned_peers.py`.
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ def desired_state(view: View, choose: ChooseEndpoints) -> InterfaceState | None:
     for member in _address_holders(view):
         addresses.setdefault(hops.to[member.key], []).append(host_prefix(member.address))
     underlay = ipv6_numbers(endpoint for member in neighbours for endpoint in member.record.wireguard)
-    tables, behind = routes_of(view, hops, {member.key for member in neighbours}, underlay)
-    peers = member_peers(view, hops, neighbours, (addresses, behind), choose)
+    tables, routed = routes_of(view, hops, {member.key for member in neighbours}, underlay)
+    peers = member_peers(view, hops, neighbours, (addresses, routed), choose)
     return with_other_peers(view, hops, TrackedMap(peers), tables)
 
 
@@ -77,7 +77,7 @@ def _takes_ipv4(view: View, hops: Hops, neighbour: NodeKey) -> bool:
 
 
 def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> InterfaceState:
-    """The interface with these peers of members, and with those of former keys, static clients and dial-backs."""
+    """The interface with these peers of members, plus those for rotated keys, devices and reachability tests."""
     own = view.members[view.own]
     peers = peers.change(
         former_peers(view.mesh, view.members, view.rekeyed - {own.key}, view.direct_candidates, hops, peers)
@@ -147,9 +147,9 @@ def _is_free(prefix: IPv6Network, view: View) -> bool:
     return view.members.at(prefix.network_address) is None
 
 
-def _kept_from_routes(view: View) -> set[IPv6Network]:
-    """The addresses of this node's static clients, and the former addresses of members. Another peer may list their
-    keys as its static clients, but a prefix that is planned twice would block every change of the interface."""
+def _reserved_addresses(view: View) -> set[IPv6Network]:
+    """The addresses of this node's devices and of members' rotated keys, which no route may claim. Another peer may
+    list these keys as its devices, and a prefix for two WireGuard peers would block every change of the interface."""
     formers = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
     keys = (*(client.wireguard for client in view.static_clients), *(each.wireguard for each in formers if each))
     return {host_prefix(overlay_address(view.mesh, key)) for key in keys}
@@ -162,16 +162,16 @@ def routes_of(
     `underlay` has the `ipv6_numbers` of the endpoints of all neighbours."""
     overlay = overlay_prefix(view.mesh)
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
-    behind: dict[NodeKey, list[IPv6Network]] = {}
+    routed: dict[NodeKey, list[IPv6Network]] = {}
     if hops.default is not None and hops.default in neighbours:
-        behind[hops.default] = [overlay]
+        routed[hops.default] = [overlay]
     of_devices = set(view.device_ipv4.values())
     for route in view.ipv4:
         if route.via in neighbours and _takes_ipv4(view, hops, route.via) and route.prefix not in of_devices:
-            behind.setdefault(route.via, []).append(route.prefix)
+            routed.setdefault(route.via, []).append(route.prefix)
     if not view.routes and not view.own_routes:
-        return tables, behind
-    assigned = _kept_from_routes(view)
+        return tables, routed
+    assigned = _reserved_addresses(view)
     for routes, are_own in ((view.routes, False), (view.own_routes, True)):
         for route in routes:
             prefix, via = route.prefix, route.via
@@ -183,21 +183,21 @@ def routes_of(
                 # A static client behind a peer. The whole overlay is already routed to the interface.
                 if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and _is_free(prefix, view):
                     assigned.add(prefix)
-                    behind.setdefault(hop, []).append(prefix)
-                    behind[hop] += _ipv4_of_device(view, prefix) if _takes_ipv4(view, hops, via) else ()
+                    routed.setdefault(hop, []).append(prefix)
+                    routed[hop] += _ipv4_of_device(view, prefix) if _takes_ipv4(view, hops, via) else ()
                 continue
             if prefix not in assigned:
                 assigned.add(prefix)
-                behind.setdefault(hop, []).append(prefix)
+                routed.setdefault(hop, []).append(prefix)
             tables[Table.OWN if are_own else table_for(route, underlay)].add(prefix)
-    return {table: aggregate(prefixes) for table, prefixes in tables.items()}, behind
+    return {table: aggregate(prefixes) for table, prefixes in tables.items()}, routed
 
 
 def aggregate(prefixes: set[IPv6Network]) -> set[IPv6Network]:
-    """Replaces two halves of a prefix by the whole prefix, again and again, up to the prefix of a whole mesh.
+    """Merge pairs of sibling prefixes into their parent, repeatedly, up to the prefix of a whole mesh.
 
-    If another mesh lies entirely beyond one interface, the kernel thus has one route to it. That route stays the same
-    when the bridges there share the load differently.
+    If another mesh is reached entirely through one interface, the kernel thus has one route to it. That route stays the
+    same when the bridges to that mesh balance the load differently.
     """
     parts: dict[int, set[int]] = {}
     for prefix in prefixes:

@@ -1,11 +1,11 @@
-"""Watches the tunnels with devices: when they shook hands, and whether one connects that its other peer serves.
+"""Tracks the handshakes of devices (plain WireGuard clients, such as phones), and detects their failover to this node.
 
-A file that is switched on begins with a handshake. Its first packet wakes the actor (`smeg/relaying/shared_port.py`),
-so nothing is polled for this. When this node begins to stand by for a device, it ends their session. So every session
-from then on means that the device has switched to this node.
+A device has one config file for each of its two peers, and begins a handshake when its user activates one. When the
+other peer begins to serve a device, this node is on standby and ends its own session with the device. So any later
+session means that the device has switched to this node. The handshake wakes the actor (`smeg/relaying/shared_port.py`).
 
-The device may have done so just before. Then it would not notice the end of the session for a while. So this node
-begins a handshake, which is answered only if its file is still on.
+The device may have switched just before, and would not notice the end of its session for a while. So this node starts a
+handshake itself, which the device answers only if the config for this node is still active.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from smeg.rate_limits import TokenBuckets
 
 HANDSHAKE_SECONDS = 3.0
 """For so long after the first packet of a handshake, WireGuard is polled often to see its end."""
-ASK_INTERVAL_SECONDS = 120.0
-ASKS_AT_ONCE = 3
-"""A device is asked so often without delay, and then once in each interval. If both of its files are on, it answers
-both peers, and they would take turns without end."""
+HANDSHAKE_INTERVAL_SECONDS = 120.0
+HANDSHAKE_BURST = 3
+"""The rate limit for handshakes to one device. With both configs active, it would flap between its peers forever."""
 MAX_TRACKED = 256
 JITTER_SECONDS = 2
+"""The computed time of one handshake may vary by this much between two polls."""
 
 
 class DeviceTunnels:
@@ -37,10 +37,10 @@ class DeviceTunnels:
         self._served = m.DevicesServed(mesh, ())
         self._seen = m.DevicesSeen(mesh, {}, {})
         self._standby: Mapping[bytes, int] = {}
-        """The devices whose earlier sessions have been ended, each with the turn of its other peer at that time."""
+        """The devices whose earlier sessions have been ended, each with the failover generation at that time."""
         self._received: Mapping[bytes, int] = {}
         """The bytes from each of them, at the last poll."""
-        self._asks = TokenBuckets(1 / ASK_INTERVAL_SECONDS, ASKS_AT_ONCE, None, MAX_TRACKED)
+        self._handshake_limits = TokenBuckets(1 / HANDSHAKE_INTERVAL_SECONDS, HANDSHAKE_BURST, None, MAX_TRACKED)
         self._handshake_until = -inf
 
     def set_served(self, served: m.DevicesServed) -> None:
@@ -55,20 +55,26 @@ class DeviceTunnels:
         return self.stands_by and (now < self._handshake_until or self._standby != self._served.standby)
 
     def update(self, stats: Mapping[bytes, PeerStats], now: float) -> list[m.DevicesSeen]:
-        """Look at fresh counters. Returns a report if there is news."""
-        standby = {key: turn for key, turn in self._served.standby.items() if key in stats}
-        earlier = {key for key, turn in standby.items() if self._standby.get(key) != turn and has_session(stats[key])}
-        received = {key: 0 if key in earlier else stats[key].received for key in standby}
-        if earlier or any(count > self._received.get(key, 0) for key, count in received.items()):
+        """Look at fresh counters. Returns a report if anything has changed."""
+        standby = {key: generation for key, generation in self._served.standby.items() if key in stats}
+        stale = {
+            key
+            for key, generation in standby.items()
+            if self._standby.get(key) != generation and has_session(stats[key])
+        }
+        received = {key: 0 if key in stale else stats[key].received for key in standby}
+        if stale or any(count > self._received.get(key, 0) for key, count in received.items()):
             self._handshake_until = now + HANDSHAKE_SECONDS
-        self._end_sessions({key: stats[key] for key in sorted(earlier)}, now)
+        self._end_sessions({key: stats[key] for key in sorted(stale)}, now)
         self._standby, self._received = self._served.standby, received
-        calling = {key: turn for key, turn in standby.items() if key not in earlier and has_session(stats[key])}
-        before, self._seen = self._seen, m.DevicesSeen(self._seen.mesh, self._handshakes(stats), calling)
+        switched = {
+            key: generation for key, generation in standby.items() if key not in stale and has_session(stats[key])
+        }
+        before, self._seen = self._seen, m.DevicesSeen(self._seen.mesh, self._handshakes(stats), switched)
         return [] if self._seen == before else [self._seen]
 
     def _end_sessions(self, tunnels: Mapping[bytes, PeerStats], now: float) -> None:
-        asked = {key: tunnel.endpoint for key, tunnel in tunnels.items() if self._asks.take(key, now)}
+        asked = {key: tunnel.endpoint for key, tunnel in tunnels.items() if self._handshake_limits.take(key, now)}
         self._interface.send_keepalives(asked, restart=True)
         self._interface.reset_peers(tunnels.keys() - asked.keys())
 

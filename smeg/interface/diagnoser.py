@@ -1,5 +1,8 @@
-"""Connects both ends of the tests in `smeg/paths/diagnosis` to one interface. All steps are taken during polls, because
-they need fresh counters of WireGuard. The Paths actor carries the messages."""
+"""Runs the test handshakes that find out why a tunnel does not answer (`smeg/paths/diagnosis`), on one interface.
+
+This node is the initiator of its own tests, and the responder in those of other members. All steps run during polls,
+because they need fresh WireGuard counters. The Paths actor carries the messages.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ from smeg.relaying.shared_port import SharedPort
 MAX_WAITING = 256
 """The most messages that wait for the next poll."""
 RETRY_AFTER_TEST = 0.7
-"""Seconds from a test that has ended well until the next real handshake. The other end may start one first."""
+"""Seconds from a successful test until the next real handshake. The other end may start one first."""
 
 
 class Diagnoser:
@@ -79,10 +82,10 @@ class Diagnoser:
         return self._planner.view.members[member].certified.wireguard
 
     def _troubled(self, seen: m.TunnelsPolled) -> dict[NodeKey, bool]:
-        """The members that can take part in a test of their troubled tunnels, each with whether the tunnel is stuck."""
+        """The members whose direct path fails and that can take part in a test, each with whether no path works."""
         view, relayed = self._planner.view, self._planner.relayed
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
-        # A direct path through NAT is given up when it falls silent, and a silent relay is tested itself.
+        # A hole-punched path is given up when it fails. If a relay fails, only the tunnel with the relay is tested.
         direct = (key for key in seen.silent if key not in view.direct_candidates)
         behind_relays = [key for key in sorted(seen.silent_through_relay) if relayed.get(key) not in seen.silent]
         return {

@@ -1,4 +1,4 @@
-"""Connects `smeg/paths/evidence/path_probes.py` to one interface: chooses whom to probe, and uses the answers."""
+"""Runs the hole-punching probes (`PathProbes`) of one interface: chooses whom to probe, and uses the replies."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ class DirectProber:
         return {*view.direct_candidates, *view.agreed_hops, *view.silent_peers} & self._planner.relayed.keys()
 
     def update(self, now: float) -> None:
-        """Probe the members to which a direct path is sought, and those by TCP that answer by UDP again."""
+        """Probe the `sought` members, and those on TCP that answer by UDP again."""
         planner = self._planner
-        # A member that has chosen TCP probes this node itself. Up to release 4, its probes do not name their sender.
+        # A member that has initiated TCP probes this node. Up to release 4, its probes do not identify their sender.
         serving = planner.wireguard_keys(planner.tcp.accepted).values()
         targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(serving, ())
         for key, wireguard in planner.wireguard_keys(self.sought() | self._udp.answering_by_udp).items():
@@ -62,11 +62,11 @@ class DirectProber:
         return proven
 
     def restart_probed_standby(self) -> None:
-        """A client restarts the tunnel with its standby relay when the two begin to try a direct path.
+        """On a client, restart the tunnel with the standby relay when the two begin to try a direct path.
 
-        If relays decrypt, a handshake has to prove that path at both ends. But this tunnel has no allowed IPs and
-        carries only keepalives, so the client does not notice if the standby relay has lost their session. The standby
-        relay does not restart the tunnel, because its handshake may not get through the client's NAT."""
+        With older versions, whose relays decrypt, a handshake has to prove that path. But this tunnel carries only
+        keepalives, so the client does not notice a lost session. The standby relay cannot restart it through the NAT.
+        """
         planner, planned = self._planner, self._interface.planned
         new = planner.wireguard_keys(planner.view.direct_candidates.keys() - self._dialled).values()
         self._dialled = set(planner.view.direct_candidates)

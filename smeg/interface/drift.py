@@ -1,7 +1,7 @@
-"""Finds the tunnels that have drifted from the plan.
+"""Finds the tunnels whose endpoint has drifted from the planned one, and returns the endpoints to restore.
 
-WireGuard answers to where the last packet came from. That is how it follows a member to a new address. But a late
-packet can also draw a tunnel back to a path that both ends have left, and no later plan would notice that.
+WireGuard roams: it replies to where the last packet came from. That is how it follows a member to a new address. But a
+late packet can also pull a tunnel back to a path that both ends have left, and reconciliation would not notice that.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class FormerRelays:
 
     def __init__(self) -> None:
         self._relays: dict[bytes, tuple[Endpoint, float]] = {}
-        """For each tunnel, the endpoint of its former relay, and until when the tunnel is watched."""
+        """For each tunnel, the endpoint of its former relay, and until when the tunnel is monitored."""
 
     def add(self, before: WgPeer, now: float) -> None:
         """`before`: the tunnel as it was planned with its relay."""
@@ -39,19 +39,19 @@ class FormerRelays:
     def poll_drifted(
         self, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], now: float
     ) -> dict[bytes, Endpoint]:
-        """The tunnels that send to their former relay again, each with the right endpoint."""
-        drawn = {
+        """The tunnels that send to their former relay again, each with the correct endpoint."""
+        drifted = {
             key: relay for key, (relay, _) in self._relays.items() if key in stats and stats[key].endpoint == relay
         }
         self._relays = {key: (relay, until) for key, (relay, until) in self._relays.items() if now < until}
-        right = {key: planned[key].endpoint for key in drawn if key in planned}
-        return {key: endpoint for key, endpoint in right.items() if endpoint is not None and endpoint != drawn[key]}
+        correct = {key: planned[key].endpoint for key in drifted if key in planned}
+        return {key: endpoint for key, endpoint in correct.items() if endpoint is not None and endpoint != drifted[key]}
 
 
 def answered_through_relay(
     view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
-    """The direct tunnels of a client in which WireGuard answers through a relay, each with the right endpoint.
+    """The direct tunnels of a client in which WireGuard answers through a relay, each with the correct endpoint.
 
     If the other end did not know the direct tunnel yet, its last packet came through a relay. `relayed`: the members
     that are meant to be reached through a relay."""
@@ -67,18 +67,18 @@ def answered_through_relay(
     if not roamed:
         return {}
     owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
-    return {key: right for key, (used, right) in roamed.items() if used in owners and owners[used] != key}
+    return {key: correct for key, (used, correct) in roamed.items() if used in owners and owners[used] != key}
 
 
 def former_keys_at_relays(
     view: View, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
-    """The tunnels with former keys that send to a relay which the member's present key does not use, each with the
+    """The tunnels with rotated keys that send to a relay which the member's present key does not use, each with the
     right endpoint. Only the tunnel with the present key is tested, so nobody would notice if that relay failed."""
     if not view.rekeyed:
         return {}
     used = {key: tunnel.endpoint for key, tunnel in stats.items() if tunnel.endpoint}
-    right = {}
+    correct = {}
     for member in filter(None, map(view.members.get, view.rekeyed)):
         former = member.certified.former
         if former is None or former.wireguard not in used or former.wireguard not in planned:
@@ -87,8 +87,8 @@ def former_keys_at_relays(
         if wanted is None or at in (wanted, used.get(member.certified.wireguard)):
             continue
         if any(endpoint == at and view.members.with_wireguard(key) for key, endpoint in used.items()):
-            right[former.wireguard] = wanted
-    return right
+            correct[former.wireguard] = wanted
+    return correct
 
 
 def drifted_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint]:
@@ -115,14 +115,14 @@ def roamed_relays(
 def at_closed_ports(
     view: View, closed: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
-    """The tunnels that still send to the local port of a tunnel by TCP that has ended, each with the right endpoint.
-    `closed` has these ports. A tunnel that only the other end can mend is left out."""
-    right = {}
+    """The tunnels that still send to the local port of a closed tunnel over TCP, each with the correct endpoint.
+    `closed` has these ports. A tunnel that only the other end can repair is left out."""
+    correct = {}
     for key, port in closed.items():
         member = view.members.get(key)
         if member is None or view.waits_for(member):
             continue
         tunnel, peer = stats.get(member.certified.wireguard), planned.get(member.certified.wireguard)
         if tunnel and tunnel.endpoint == Endpoint(LOCALHOST, port) and peer and peer.endpoint:
-            right[member.certified.wireguard] = peer.endpoint
-    return right
+            correct[member.certified.wireguard] = peer.endpoint
+    return correct

@@ -1,7 +1,7 @@
-"""The interface with this node's former WireGuard key. It exists beside the interface with the present key.
+"""Keeps a second interface with this node's former WireGuard key and address alive during a key rotation.
 
-Usually an earlier actor has created it. It gets the same peers as the present interface, and is removed when the former
-key expires. `former_keys.py` has the other side: how members reach this interface.
+Usually it is the interface from before the rotation. It mirrors the peers of the interface with the present key, and is
+removed when the former key expires. `former_keys.py` has the other side: how members reach this interface.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ KEEP_TUNNELS_FOR = 10.0
 """Seconds for which the former interface keeps its own peers, because the restarted actors agree on paths again."""
 HANDSHAKES = 32
 HANDSHAKES_EVERY = 0.25
-"""So many handshakes are started in so many seconds."""
+"""Handshakes are started in batches of `HANDSHAKES`, with so many seconds between two batches."""
 
 
 class FormerInterface:
@@ -63,11 +63,11 @@ class FormerInterface:
         self._is_preferred = True
         self._apply_at = inf
         self._to_handshake: list[bytes] = []
-        """The new peers. After a reboot they still have a session, and would use it in vain for 15 s."""
+        """The new peers. After a reboot of this host they would otherwise use their stale session for 15 s."""
         self._handshake_at = 0.0
 
     def mirror(self, present: InterfaceState, view: View, now: float) -> None:
-        """The present interface has this state from now on."""
+        """Follow the desired state of the present interface."""
         if self._interface is None:
             return
         if view.own not in view.rekeyed:
@@ -92,11 +92,11 @@ class FormerInterface:
             self._handshake_at = schedule.now + HANDSHAKES_EVERY
 
     def check(self, now: float) -> None:
-        """Check whether the former key has expired, and whether another program has changed the interface."""
+        """Check whether the former key has expired, and whether another process has changed the interface."""
         interface = self._interface
         if self._expires_at <= self._wall():
             self.close()
-        elif interface is not None and interface.is_open and not interface.is_unchanged():
+        elif interface is not None and interface.is_open and not interface.reload():
             self._apply(now)
 
     def close(self) -> None:
@@ -110,7 +110,7 @@ class FormerInterface:
         with suppress(LocalError):
             if not interface.is_open:
                 interface.open()
-            # The kernel still relays at this port for the earlier actor.
+            # Remove the kernel's relay rules for this port, which predate the rotation.
             with closing(self._underlay.open_port(interface.ports[0])) as port:
                 port.forget()
             interface.close()
@@ -123,7 +123,7 @@ class FormerInterface:
             return
         try:
             backend = interface.backend or interface.open()[0]
-            # Only the present interface has routes to single members, which limit the size of packets.
+            # Only the present interface has routes to single members, which carry their path MTUs.
             backend.limit_packet_sizes({})
             wanted = second_interface(present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred)
             _, added = interface.apply(replace(wanted, peers=self._peers(interface, present, now)))

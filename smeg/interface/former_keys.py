@@ -1,7 +1,7 @@
-"""Keeps members that have replaced their WireGuard key reachable at their former address for a while.
+"""Keeps members that have rotated their WireGuard key reachable at their former address for a while.
 
-Such a member has a second interface with its former key and address (`former_interface.py`). To the other members this
-is one more peer. So no packet has to be passed from one key to the other.
+Such a member has a second interface with its former key and address (`former_interface.py`). To the other members, that
+is one more WireGuard peer. So no packet has to be forwarded from one interface to the other.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from smeg.replacing import replace
 
 
 def with_valid_former_key(members: Members, wall: int) -> frozenset[NodeKey]:
-    """The members that are reached by two keys. `wall`: seconds since 1970."""
+    """`wall`: seconds since 1970."""
     return frozenset(
         key for key in members.rekeyed if (former := members[key].certified.former) is not None and former.until > wall
     )
@@ -50,6 +50,7 @@ def former_peers(
         present = peer(member.certified.wireguard)
         # A client sends its relay everything for which it has no better path, so the relay has the whole overlay.
         if present is None or not {present_prefix, overlay_prefix(mesh)} & {*present.allowed_ips}:
+            # A relay decrypts the packets to this member, so it gets those to the former address, too.
             hop = members.get(hops.to.get(key, key))
             relay = peer(hop.certified.wireguard) if hop is not None else None
             if relay is not None and present_prefix in relay.allowed_ips:
@@ -57,13 +58,10 @@ def former_peers(
             # The member may be reached directly again later. Then only the member itself can start the handshake.
             changed[former.wireguard] = WgPeer(former.wireguard)
             continue
-        if key in hops.relayed:
-            # A relay knows both keys.
-            endpoint = present.endpoint
-        elif present.endpoint is not None and member.direct_endpoints and former.port and key not in direct_candidates:
+        # A relay knows both keys. But the endpoint of a hole-punched path is valid for the present key only.
+        endpoint = present.endpoint if key in hops.relayed else None
+        is_published = key not in hops.relayed and key not in direct_candidates and bool(member.direct_endpoints)
+        if is_published and present.endpoint is not None and former.port:
             endpoint = Endpoint(present.endpoint.host, former.port)
-        else:
-            # The endpoint of a direct path that was agreed on is valid for the present key only.
-            endpoint = None
         changed[former.wireguard] = WgPeer(former.wireguard, (prefix,), endpoint, present.keepalive)
     return changed

@@ -2,9 +2,9 @@
 
 By itself, WireGuard waits for the next packet, repeats a lost handshake after 5 s, and keeps using a session for 15 s
 that the other end has lost. A keepalive starts a handshake at once if the peer was just added. So a tunnel is
-*restarted* by removing its peer, adding it again and sending a keepalive.
+*restarted* by removing its peer, adding it again and sending a keepalive. A *plan* is one update of the interface.
 
-Two handshakes that cross undo each other. So the end with the lower key starts at once, and the other end only if no
+Two handshakes that cross cancel each other. So the end with the lower key starts at once, and the other end only if no
 handshake was completed a little later. If a handshake fails, `smeg/paths/evidence/endpoint_search.py` repeats it.
 """
 
@@ -37,7 +37,7 @@ WAIT_AFTER_MOVE = 0.3
 
 
 class HandshakeStarter:
-    """Peers are named by their WireGuard keys."""
+    """Peers are identified by their WireGuard keys."""
 
     def __init__(
         self, interface: Interface, planner: InterfacePlanner, searches: EndpointSearches, margin: TimeoutMargin[bytes]
@@ -53,7 +53,7 @@ class HandshakeStarter:
         self._next_batch_at = 0.0
         self._keepalive_after_plan: set[bytes] = set()
         self._moved: set[bytes] = set()
-        """Tunnels in use that the next plan gives another path."""
+        """The tunnels in use that the next plan restarts on another path."""
         self.former_relays = FormerRelays()
 
     def send_keepalives(self, keys: Iterable[bytes], now: float) -> None:
@@ -65,32 +65,44 @@ class HandshakeStarter:
         self._keepalive_after_plan.update(keys)
 
     def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes], now: float) -> None:
-        """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
-        relay does not know their sessions. `before`: member → its relay until now. `peers`: those of the plan."""
+        """Prepare the tunnels whose relay the next plan changes. `before`: member → its relay until now. `peers`: the
+        WireGuard peers of that plan."""
         planner = self._planner
         changed = planner.wireguard_keys(sorted(changed_keys(before, planner.relayed)))
         # Reading the counters of thousands of peers is slow, and a tunnel that comes or goes has no session to save.
-        kept = {member: key for member, key in changed.items() if key in peers and key in self._interface.planned}
-        if not kept:
+        tunnels = {member: key for member, key in changed.items() if key in peers and key in self._interface.planned}
+        if not tunnels:
             return
-        after = {member: planner.relayed[member] for member in kept if member in planner.relayed}
         stats = self._interface.read_stats()
-        rerouted = sessions_unknown_to_relays(planner.view.members, before, after, stats)
-        direct = {member: key for member, key in kept.items() if member not in after}
-        self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._searches.pending}
-        for member, key in direct.items():
-            # If the relay has died, the other end may have given up the session. If there is none, a handshake through
-            # the relay was lost, and WireGuard would wait before the next one.
-            relay_died = planner.is_client() and before[member] in planner.view.pruned
-            if key in stats and stats[key].sent and (relay_died or not has_session(stats[key])):
-                self._moved.add(key)
-            elif has_session(stats.get(key)):
-                self.former_relays.add(self._interface.planned[key], now)
-                if not planner.is_client():
-                    # The other end may have moved first, and then have followed a last packet back to the relay.
-                    self._keepalive_after_plan.add(key)
-        self._interface.reset_peers((*rerouted, *self._moved))
-        self._searches.forget((*rerouted, *direct.values()))
+        after = {member: planner.relayed[member] for member in tunnels if member in planner.relayed}
+        for key in sessions_unknown_to_relays(planner.view.members, before, after, stats):
+            self._move_to_relay(key, stats.get(key))
+        for member, key in tunnels.items():
+            if member not in after:
+                self._move_off_relay(key, stats.get(key), before[member], now)
+        self._interface.reset_peers(self._moved)
+
+    def _move_to_relay(self, key: bytes, tunnel: PeerStats | None) -> None:
+        """End a session that the new relay would not forward. An idle tunnel needs no new handshake yet."""
+        self._interface.reset_peers([key])
+        if has_session(tunnel) or key in self._searches.pending:
+            self._moved.add(key)
+        self._searches.forget([key])
+
+    def _move_off_relay(self, key: bytes, tunnel: PeerStats | None, relay: NodeKey, now: float) -> None:
+        """Keep the session on the direct path if it is usable, and restart the tunnel otherwise."""
+        view = self._planner.view
+        # If the relay has failed, the other end may have given up the session. If there is no session, a handshake
+        # through the relay was lost, and WireGuard would wait before the next one.
+        needs_handshake = (view.is_client and relay in view.pruned) or not has_session(tunnel)
+        if tunnel is not None and tunnel.sent and needs_handshake:
+            self._moved.add(key)
+        elif has_session(tunnel):
+            self.former_relays.add(self._interface.planned[key], now)
+            if not view.is_client:
+                # The other end may have moved first, and then have roamed back to the relay after a last packet.
+                self._keepalive_after_plan.add(key)
+        self._searches.forget([key])
 
     def plan_applied(self, added: Iterable[bytes], wait: float, now: float) -> list[bytes]:
         """Schedule handshakes with the peers that a plan has added. `wait`: seconds that the higher key waits. Returns
@@ -142,11 +154,10 @@ def sessions_unknown_to_relays(
     after: Mapping[NodeKey, NodeKey],
     stats: Mapping[bytes, PeerStats],
 ) -> list[bytes]:
-    """The peers whose sessions their new relays do not know. A relay knows a session only if it has passed on the
+    """The peers whose sessions their new relays do not know. A relay knows a session only if it has forwarded the
     handshake. `before` and `after`: member → its relay."""
 
     def endpoint_of(key: NodeKey) -> Endpoint | None:
-        """The endpoint at which WireGuard reaches a member."""
         tunnel = stats.get(members[key].certified.wireguard) if key in members else None
         return tunnel.endpoint if tunnel is not None else None
 

@@ -1,4 +1,4 @@
-"""Tells the Host actor whether this node has to forward packets between the members of a mesh."""
+"""Tells the Host actor whether a mesh needs IP forwarding: for a bridge, for devices, or for a relay that decrypts."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class HostForwarding:
 
     def report(self, view: View) -> list[Message]:
         is_relay = self._relays_for_peers or bool(view.members.rings.clients)
-        # A relay needs forwarding only for the packets that it decrypts.
+        # Relays forward encrypted packets without IP forwarding. Only those of older versions have to be decrypted.
         decrypts = is_relay and bool(view.members.decrypting_relays)
         is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients or view.standby_keys))
         return [m.ForwardingNeeded(view.mesh, is_needed, self._bridges)]

@@ -1,7 +1,7 @@
-"""One WireGuard interface: what it looks like now, and how it is changed to what a plan says.
+"""Caches the state of one WireGuard interface, and applies a desired state (a *plan*) to it through a backend.
 
-Reading thousands of peers from the system is slow. So their state is cached, and changed only by the operations that
-are applied. After a failure, or when another program has changed the interface, it is read again.
+Reading thousands of peers from the system is slow. So the cache is changed only by the operations that are applied.
+After a failure, or when another process has changed the interface, it is read again.
 """
 
 from __future__ import annotations
@@ -151,8 +151,8 @@ class Interface:
         """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""
         return key in self.planned and self.planned[key].endpoint is not None
 
-    def is_unchanged(self) -> bool:
-        """Read the open interface. Returns whether it is still as planned."""
+    def reload(self) -> bool:
+        """Read the open interface into the cache. Returns whether it was still as planned."""
         assert self.backend is not None, "the interface is open"
         try:
             found = self.backend.read()
@@ -164,15 +164,15 @@ class Interface:
         self._is_as_planned &= unchanged
         return unchanged
 
-    # Changes that other programs make to the host of a real interface.
+    # Changes that other processes make to the host of a real interface.
 
     @property
     def descriptors(self) -> tuple[int, ...]:
-        """Descriptors that can be read when another program has changed something."""
+        """Descriptors that can be read when another process has changed something."""
         return self._on_host.descriptors if self._on_host is not None else ()
 
     def has_host_changed(self) -> bool:
-        """Whether another program has changed something since the last call."""
+        """Whether another process has changed something since the last call."""
         return self._on_host is not None and self._on_host.has_changed()
 
     def is_link_unchanged(self) -> bool:

@@ -1,6 +1,6 @@
-"""A WireGuard interface in memory: the cache of a real one, and the state of the `dry-run` backend.
+"""Models a WireGuard interface in memory, as the cache of a real one and as the state of the `dry-run` backend.
 
-WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its holder.
+A prefix belongs to one peer only. Like WireGuard, the model silently takes it from its holder if another peer gets it.
 """
 
 from __future__ import annotations

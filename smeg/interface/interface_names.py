@@ -1,4 +1,4 @@
-"""Makes interface names that people can tell apart, within the 15 bytes that Linux allows."""
+"""Builds recognisable interface names within the 15 bytes that Linux allows."""
 
 from __future__ import annotations
 
@@ -10,8 +10,7 @@ PREFIX = "smeg-"
 
 
 def interface_name(name: str, mesh: str, taken: Collection[str]) -> str:
-    """`smeg-NAME` if it fits and is free. Otherwise `smeg-`, the beginning of the name, and the beginning of the mesh's
-    id."""
+    """`smeg-NAME` if it fits and is free. Otherwise `smeg-`, a prefix of the name, and a prefix of the mesh's id."""
     room = MAX_INTERFACE_NAME - len(PREFIX)
     if len(name) <= room and PREFIX + name not in taken:
         return PREFIX + name

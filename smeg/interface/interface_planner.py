@@ -1,7 +1,7 @@
-"""Collects the newest messages about a mesh, and computes the desired state of its interface from them.
+"""Collects the newest messages about a mesh, and computes the *plan* from them: the desired state of its interface.
 
-`planned_peers.py` does the computation, and `smeg/paths/choice.py` chooses the paths. This file adds the preshared
-keys, notices when the last plan is outdated, and answers questions about that plan.
+`planned_peers.py` does the computation, and `smeg/paths/choice.py` chooses the paths. This module adds the preshared
+keys, notices when the plan is outdated, and answers queries about it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from smeg.paths.view import View
 from smeg.replacing import replace
 
 
-class _SecuredPeers:
+class _PeersWithKeys:
     """Gives peers their preshared keys. Only the peers and keys that have changed are looked at."""
 
     def __init__(self) -> None:
@@ -53,7 +53,7 @@ class InterfacePlanner:
         """`wall` gives seconds since 1970. `worked`: endpoints at which WireGuard has answered to earlier daemons."""
         self.view = view
         self.is_outdated = False
-        """Whether the desired state may have changed since the last call of `state`."""
+        """Whether the desired state may have changed since the last `update_plan`."""
         self.endpoints = MemberEndpoints(view.mesh, resolver, worked)
         self.tcp = m.TcpTunnels(view.mesh)
         self._wall = wall
@@ -62,18 +62,15 @@ class InterfacePlanner:
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
         self._state_without_keys: InterfaceState | None = None
         """The last plan, without preshared keys."""
-        self._secured = _SecuredPeers()
+        self._secured = _PeersWithKeys()
         self._planned = PlannedPeers()
         self._hops = Hops(frozenset(), {})
         """How the members are reached, in the last plan."""
         self._inherited: Mapping[bytes, WgPeer] | None = None
-        """The tunnels that an earlier daemon has left, from the opening of the interface until the members are
-        known."""
+        """The tunnels that the previous daemon has left, until the members are known."""
         self._static_clients: tuple[StaticClient, ...] = ()
-        """All static clients of this node, including expired ones."""
+        """All devices (plain WireGuard clients) of this node, including expired ones."""
         self._standby: Container[bytes] = ()
-
-    # Changes.
 
     def handle(self, message: Message) -> None:
         view = self.view
@@ -117,7 +114,7 @@ class InterfacePlanner:
         self.is_outdated = True
 
     def _forget_relayed(self, gone: set[NodeKey], before: View) -> None:
-        """These nodes are no longer members, but the next plan may have to wait."""
+        """Remove departed members from `relayed` at once, because the next plan may be delayed."""
         if any(map(before.members.rings.is_peer, gone)):
             gone |= {key for key, relay in self.relayed.items() if relay in gone}
         if gone:
@@ -131,7 +128,7 @@ class InterfacePlanner:
         self.is_outdated |= before.roamed_relays != after.roamed_relays
 
     def drop_expired(self) -> None:
-        """Remove the tunnels of static clients and of former keys that have expired."""
+        """Remove the tunnels of expired devices, and of members' rotated keys that have expired."""
         valid, view = still_valid(self._static_clients, self._wall()), self.view
         clients = tuple(client for client in valid if client.wireguard not in self._standby)
         standby = tuple(client.wireguard for client in valid if client.wireguard in self._standby)
@@ -143,8 +140,6 @@ class InterfacePlanner:
         """Names or routes of the underlay may have changed."""
         self.is_outdated |= self.endpoints.choose_again(peers, self.view, now)
 
-    # The interface of an earlier daemon.
-
     def adopt(self, state: InterfaceState, stats: Mapping[bytes, PeerStats]) -> None:
         """The interface was opened in this state. Peers with a session keep the endpoints that WireGuard uses."""
         self.view = replace(self.view, listen_port=state.listen_port)
@@ -155,8 +150,8 @@ class InterfacePlanner:
         self.endpoints.adopt({key: each.endpoint for key, each in in_session.items() if each.endpoint is not None})
         self._inherited = {key: peer for key, peer in state.peers.items() if key in in_session}
 
-    def inherited_paths(self) -> list[m.PathsInherited]:
-        """Report the paths that the earlier daemon had agreed on: once, as soon as the members are known."""
+    def take_inherited_paths(self) -> list[m.PathsInherited]:
+        """Adopt and report the paths that the previous daemon had agreed on: once, as soon as the members are known."""
         peers = self._inherited
         if peers is None or self.view.own not in self.view.members:
             return []
@@ -172,10 +167,8 @@ class InterfacePlanner:
             self._update_states()
         return [m.PathsInherited(self.view.mesh, hops, direct_candidates)]
 
-    # The plan.
-
-    def state(self, now: float) -> InterfaceState | None:
-        """The desired state of the interface. None while this node is not a member."""
+    def update_plan(self, now: float) -> InterfaceState | None:
+        """Compute the desired state of the interface. None while this node is not a member."""
         self.is_outdated = False
         view, endpoints = self.view, self.endpoints
         state = self._planned.update(
@@ -189,7 +182,8 @@ class InterfacePlanner:
         return replace(state, peers=self._secured.update(state.peers, keys))
 
     def reported_state(self) -> InterfaceState:
-        """The last plan as other actors get it: without preshared keys, and without the peers for dial-backs."""
+        """The last plan as other actors get it: without preshared keys, and without the peers for reachability
+        tests."""
         state = self._state_without_keys
         assert state is not None, "there has been a plan"
         return replace(state, peers=TrackedMap.of(state.peers).change(dict.fromkeys(self.view.dial_back_keys)))
@@ -198,7 +192,7 @@ class InterfacePlanner:
         """Report the preshared keys in the last plan, which has been applied."""
         return [m.PresharedApplied(self.view.mesh, self._secured.applied, self._preshared.version)]
 
-    # Questions about the last plan.
+    # Queries about the last plan.
 
     def is_client(self) -> bool:
         return self.view.is_client
@@ -215,7 +209,7 @@ class InterfacePlanner:
 
     @property
     def relayed(self) -> Mapping[NodeKey, NodeKey]:
-        """Member → the neighbour that passes on the packets of the tunnel with the member."""
+        """Member → the relay that forwards the packets of its tunnel."""
         return self._hops.relayed
 
     def relayed_keys(self) -> AbstractSet[bytes]:

@@ -1,4 +1,4 @@
-"""Decides when to check an interface, after the kernel has reported that another program has changed the host."""
+"""Debounces the kernel's notifications of foreign changes to links, addresses and routes into one check."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class LinkWatch:
         self._watch(self._interface.descriptors)
 
     def notice_changes(self, now: float) -> bool:
-        """Whether another program has changed something. If so, a check is due soon."""
+        """Read the notifications, and schedule a check if another process has changed something. Returns whether so."""
         changed = self._interface.has_host_changed()
         if changed and self._check_at is None:
             self._check_at = now + CHECK_DELAY

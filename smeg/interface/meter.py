@@ -1,13 +1,10 @@
-"""Measures the paths that are in use: the round-trip time, the loss, and how large packets may be.
+"""Measures the RTT, the packet loss and the path MTU of the paths that are in use.
 
-While this host exchanges packets with a member, it sends the member an echo request every few seconds. The member's
-kernel answers, whatever else runs there. `smeg/paths/evidence/path_mtu.py` adds larger requests. If these get no
-answer,
+While this host exchanges packets with a member, it sends the member an ICMPv6 echo request every few seconds, which the
+member's kernel answers. `smeg/paths/evidence/path_mtu.py` adds larger requests. If these get no reply,
 
-- the routes to and through the member get a smaller MTU (`smeg/interface/route_mtus.py`). Those of IPv4 belong to
-  the Host actor, which gets `Ipv4MtusChanged`;
-- and if even the smallest MTU is too large, `PathsMeasured` makes `smeg/paths/agreements/tcp_fallback.py` move the
-  tunnel to TCP, if the member is a live peer or a relay of this node.
+- the routes to and through the member get a smaller MTU (`route_mtus.py`; the Host actor sets those of IPv4);
+- and if even the smallest MTU is too large, `PathsMeasured` makes the Paths actor try WireGuard over TCP.
 
 The path to a device is measured in the same way, but only for the MTU of its routes.
 """
@@ -52,17 +49,17 @@ OUTAGE_ECHOES = 5
 USED_FOR = 30.0
 """Seconds after the last packet for which a path's results are reported. Measuring pauses after `ECHO_INTERVAL`."""
 REMEMBER_SIZE_FOR = 600.0
-"""Seconds after that for which the packet size of a path is remembered."""
+"""Seconds after that for which the MTU of a path is remembered."""
 MAX_MEASURED = 32
 """The most paths that are measured or remembered."""
 HOST_PING = 0
-"""The number of an echo request that only tests whether a host is up."""
+"""The sequence number of an echo request that only tests whether a host is up."""
 HOST_PING_WAIT = 0.2
 """Seconds from such a request until its reply is read."""
 
 
 class PathMeter:
-    """Connects `MeasuredPaths` to one interface."""
+    """Sends the echo requests of `MeasuredPaths` through one interface, and applies the results."""
 
     def __init__(
         self, interface: Interface, planner: InterfacePlanner, underlay: Underlay, margin: TimeoutMargin[bytes]
@@ -83,13 +80,12 @@ class PathMeter:
         """The agreed hop and the TCP endpoints of each member that has any."""
 
     def opened(self) -> None:
-        """The interface was opened. It may be another one than before."""
+        """Forget the MTUs of the routes, because the newly opened interface may be another one."""
         self._route_mtus = None
 
-    def used(self, members: Iterable[NodeKey], addresses: Collection[IPv6Address], now: float) -> None:
-        """This host exchanges packets with these members, and with the devices among these addresses. If only small
-        packets get through to a member that uses a relay, the path to the relay may be the reason, so it is measured,
-        too."""
+    def note_traffic(self, members: Iterable[NodeKey], addresses: Collection[IPv6Address], now: float) -> None:
+        """Measure the paths to these members, and to the devices among these addresses. If only small packets get
+        through to a relayed member, the path to its relay is measured, too."""
         view, relayed = self._planner.view, self._planner.relayed
         relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
         self._devices = device_routes(view, self._interface.planned)
@@ -97,14 +93,14 @@ class PathMeter:
         self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed, self._margin.direct_path_delay)
 
     def restart(self, members: Container[NodeKey]) -> None:
-        """Packets to these members may take other paths from now on."""
+        """Measure the paths to these members again, because they may have changed."""
         self._paths.restart(members)
 
     def paths_changed(self) -> None:
         """Measure the paths again that agreements have changed. A changed path to a peer may concern all members."""
         view, before = self._planner.view, self._agreed_paths
-        ways = ((key, (each.agreement.hop_to(key), each.chosen_tcp, each.tcp)) for key, each in view.states.items())
-        self._agreed_paths = {key: way for key, way in ways if any(way)}
+        paths = ((key, (each.agreement.hop_to(key), each.chosen_tcp, each.tcp)) for key, each in view.states.items())
+        self._agreed_paths = {key: path for key, path in paths if any(path)}
         changed = changed_keys(before, self._agreed_paths)
         self._paths.restart(None if any(map(view.members.rings.is_peer, changed)) else changed)
 
@@ -118,10 +114,10 @@ class PathMeter:
         if schedule.is_due(self._host_reply_at):
             self._host_reply_at = inf
         out = self._read_replies()
-        echoes = self._paths.due(schedule)
+        echoes = self._paths.take_due(schedule)
         for echo in echoes:
             self._send(echo)
-        # The routes may have changed, too. That is checked with each request.
+        # While any route has a lower MTU, each round of requests also checks whether the routes have changed.
         if (echoes and self._route_mtus != {}) or self._paths.sizes() != self._member_mtus:
             self._set_route_mtus()
         members = self._planner.view.members
@@ -201,7 +197,8 @@ class MeasuredPaths:
     def used(
         self, members: Iterable[NodeKey], mtu: int, now: float, relayed: Container[NodeKey] = (), delay: float = 0.0
     ) -> None:
-        """Packets are exchanged with these members. `mtu` is that of the interface. `delay` is for relayed paths."""
+        """Note traffic with these members. `mtu` is that of the interface. A new `relayed` path waits `delay`
+        longer."""
         if mtu != self._mtu:
             self._mtu = mtu
             self._paths.clear()
@@ -233,7 +230,7 @@ class MeasuredPaths:
             if members is None or key in members:
                 path.restart()
 
-    def due(self, schedule: Schedule) -> list[Echo]:
+    def take_due(self, schedule: Schedule) -> list[Echo]:
         """The echo requests to send now."""
         now = schedule.now
         echoes = []
@@ -261,8 +258,7 @@ class MeasuredPaths:
         return echoes
 
     def answered(self, key: NodeKey, number: int, seconds: float) -> None:
-        """A member has answered this request after so many seconds. They follow from a time in the reply, which the
-        member can change."""
+        """Record a reply. `seconds` is computed from a timestamp in the reply, and so cannot be trusted."""
         path = self._paths.get(key)
         if path is None or number not in path.unanswered or seconds > ECHO_TIMEOUT:
             return

@@ -1,15 +1,12 @@
-"""Watches the tunnels of one interface: whether they answer, and which members exchange packets with this host.
+"""Monitors the tunnels of one interface: whether they answer, and which members exchange packets with this host.
 
-WireGuard is polled every few seconds, and more often while packets are sent. While none pass, the next packet wakes the
-actor. So a node learns early that it needs a direct path to a member, and few packets take a relay. Each poll
+WireGuard's counters are polled every few seconds, and more often under traffic. While there is none, the next packet
+wakes the actor. So a node learns early that it needs a direct path to a member, and few packets are relayed. Each poll
 
-1. finds the direct paths that have answered a probe (`direct_prober.py`);
-2. restarts tunnels that do not answer, each at its next endpoint (`smeg/paths/evidence/endpoint_search.py`);
-3. tests whether UDP works at all, and whether it works again with members that are reached by TCP
-   (`udp_tester.py`);
-4. finds out why tunnels are silent (`diagnoser.py`);
-5. reports the silent tunnels (`TunnelsPolled`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
-   paths (`reports.py`).
+1. restarts the tunnels that do not answer (are *silent*), each at its next endpoint (`EndpointSearches`);
+2. tests whether UDP works at all, and whether it works again with members that are reached over TCP (`UdpTester`);
+3. moves tunnels back that have roamed to a stale endpoint (`drift.py`);
+4. reports the silent and the used tunnels, and the answered hole-punching probes, to the Paths actor (`reports.py`).
 """
 
 from __future__ import annotations
@@ -20,22 +17,12 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, NodeKey
+from smeg.interface import drift
 from smeg.interface.descriptors import Descriptors
 from smeg.interface.device_tunnels import DeviceTunnels
 from smeg.interface.diagnoser import Diagnoser
 from smeg.interface.direct_prober import DirectProber
-from smeg.interface.drift import (
-    WATCH_AFTER_MOVE,
-    answered_through_relay,
-    at_closed_ports,
-    drifted_from_tcp,
-    former_keys_at_relays,
-)
-from smeg.interface.handshakes import (
-    HIGHER_KEY_WAIT,
-    WAIT_AFTER_START,
-    HandshakeStarter,
-)
+from smeg.interface.handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.meter import PathMeter
@@ -55,12 +42,13 @@ from smeg.relaying.shared_port import SharedPort
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
+Stats = Mapping[bytes, PeerStats]
 FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
 STANDBY_POLL_SECONDS = 2.0
-"""Between two polls while a device may switch to this node, if its handshake cannot wake the actor."""
+"""Between two polls while a device may fail over to this node, if its handshake cannot wake the actor."""
 RECENT_MOVE = 300.0
-"""Seconds after a new address of this host or its router in which a stale mapping of the NAT may show."""
+"""Seconds after a new address of this host or its router in which a NAT mapping may be stale."""
 IDLE_FACTOR = 3
 """Polls are rarer by this factor while no packet passes."""
 
@@ -105,9 +93,9 @@ class TunnelMonitor:
         """None if WireGuard is not polled."""
         self._unreadable_until = 0.0
         self._planned_by_tcp: Mapping[NodeKey, Endpoint] = {}
-        """The members that were reached by TCP in the last plan."""
+        """The members that were reached over TCP when the interface was last updated."""
         self._served_by_tcp: Mapping[NodeKey, int] = {}
-        """The local port of each member that has chosen TCP."""
+        """The local port of each member that has initiated TCP."""
         self._moved_at: float | None = None
         self._outdated = OutdatedEvidence()
         self._udp_restored: frozenset[NodeKey] = frozenset()
@@ -120,7 +108,7 @@ class TunnelMonitor:
         self._reports = TunnelReports(planner, self._searches, self._own_endpoints)
 
     def opened(self, now: float) -> None:
-        """The interface exists."""
+        """Start monitoring the newly opened interface."""
         self.port.opened(self._underlay.open_port(self._planner.view.listen_port))
         self._udp.opened(now)
         self._meter.opened()
@@ -198,7 +186,7 @@ class TunnelMonitor:
         self._meter.paths_changed()
         self._udp.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
-        # The other end may have asked for the detour, although the tunnel seems to work from here. So it is tested.
+        # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
         detoured = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
         untested = self._decrypted(detoured - self._detoured - by_tcp.keys())
         self._detoured = detoured
@@ -209,19 +197,20 @@ class TunnelMonitor:
         self._prober.restart_probed_standby()
 
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
+        """Move the tunnels back to UDP that still send to the local port of a closed tunnel over TCP."""
         interface, still_open = self._interface, tcp.all()
         closed = {key: port for key, port in self._served_by_tcp.items() if key not in still_open}
         self._served_by_tcp = tcp.accepted
         if closed:
             view, stats = self._planner.view, interface.read_stats()
-            interface.send_keepalives(at_closed_ports(view, closed, stats, interface.planned))
+            interface.send_keepalives(drift.at_closed_ports(view, closed, stats, interface.planned))
 
     def _decrypted(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
         """The members among these whose packets relays decrypt."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
 
     def plan_applied(self, added: list[bytes], now: float) -> None:
-        """`added`: the peers that are new on the interface."""
+        """Call this after each update of the interface. `added`: the WireGuard peers that are new."""
         planner = self._planner
         relayed = planner.relayed_keys()
         is_new = self._udp.is_new(now)
@@ -253,8 +242,6 @@ class TunnelMonitor:
     def _own_endpoints(self) -> tuple[Endpoint, ...]:
         return self._underlay.own_endpoints(self._planner.view.listen_port)
 
-    # Polling.
-
     def poll_soon(self, now: float) -> None:
         self._wake_on_traffic(None)
         self._poll_by(now + WAKE_DELAY)
@@ -272,7 +259,7 @@ class TunnelMonitor:
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
             self._poll_by(now + FAST_POLL)
         elif has_left_relay:
-            self._poll_by(now + WATCH_AFTER_MOVE)
+            self._poll_by(now + drift.WATCH_AFTER_MOVE)
         elif self._devices.stands_by and not self.port.is_usable:
             self._poll_by(now + STANDBY_POLL_SECONDS)
 
@@ -295,7 +282,7 @@ class TunnelMonitor:
         return out + self._meter.act(schedule)
 
     def _poll(self, now: float) -> list[Message]:
-        interface, planner, view = self._interface, self._planner, self._planner.view
+        interface, view = self._interface, self._planner.view
         self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
         stats = interface.try_read_stats()
         if stats is None:
@@ -305,67 +292,75 @@ class TunnelMonitor:
         addresses = self._underlay.recent_addresses(interface.name)
         active = members_at(addresses, view)
         in_use = active | next_hops_to(addresses, view)
-        self._meter.used(in_use, addresses, now)
-        is_quiet = not addresses and self._underlay.traffic_descriptor() is not None
-        keepalives = interface.take_keepalive_counts()
-        answered = self._searches.update(stats, now, planner.tunnels_to(active), keepalives, is_quiet)
-        if self._searches.pending:
-            needed = planner.tunnels_to(in_use | self._prober.sought())
-            # Without a reset, WireGuard would go on repeating its handshake.
-            interface.reset_peers(self._searches.end_unused(needed, now))
-        if answered and self._searches.pending:
-            # A relay passes on nothing before its own tunnel works.
-            self._searches.hurry(planner.relayed_by(answered), now)
-        for member in filter(None, map(view.members.with_wireguard, self._searches.to_ping)):
-            self._meter.ping_host(member.key, now)
+        self._meter.note_traffic(in_use, addresses, now)
+        answered = self._update_searches(stats, active, in_use, now, has_traffic=bool(addresses))
         answering = self._udp.answering_by_udp
         self._read_udp_answers(stats, now)
         self._try_again(self._searches.due(now), now)
         self._udp_tester.send_due(stats, now)
         for key in self._udp.answering_by_udp - answering:
             self._begin_large_probes(key, now)
-        poll_drifted = self.handshakes.former_relays.poll_drifted(stats, interface.planned, now)
-        poll_drifted |= former_keys_at_relays(view, stats, interface.planned)
-        interface.send_keepalives(
-            poll_drifted | answered_through_relay(view, planner.relayed, stats, interface.planned)
-        )
-        # Only a handshake makes the other end accept packets by TCP again.
-        interface.send_keepalives(drifted_from_tcp(view, stats), restart=True)
+        self._correct_drift(stats, now)
         devices = self._devices.update(stats, now)
         if active:
             self._wake_on_traffic(None)
         elif not self._searches.is_busy:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
-        seen = self._reports.tunnels(stats, interface.planned, self._prober.use_answers(), now)
+        seen = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
         test_steps = self._diagnoser.poll(stats, seen, in_use, now)
         diagnoses = self._diagnoses()
         seen = replace(seen, udp_restored=self._udp_restored, udp_blocked=self._udp.udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(seen), *test_steps, *devices]
-        out += self._reports.traffic(active)
+        out += self._reports.publish_traffic(active)
         self._poll_fast_while_connecting(now)
         worked = self._endpoints.note_working(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
 
+    def _update_searches(
+        self, stats: Stats, active: frozenset[NodeKey], in_use: frozenset[NodeKey], now: float, *, has_traffic: bool
+    ) -> list[bytes]:
+        """Returns the peers that have answered. `in_use`: the `active` members, and the next hops to other hosts."""
+        planner, searches = self._planner, self._searches
+        is_quiet = not has_traffic and self._underlay.traffic_descriptor() is not None
+        keepalives = self._interface.take_keepalive_counts()
+        answered = searches.update(stats, now, planner.tunnels_to(active), keepalives, is_quiet)
+        if searches.pending:
+            needed = planner.tunnels_to(in_use | self._prober.sought())
+            # Without a reset, WireGuard would go on repeating its handshake.
+            self._interface.reset_peers(searches.end_unused(needed, now))
+        if answered and searches.pending:
+            # A relay forwards nothing before its own tunnel works.
+            searches.hurry(planner.relayed_by(answered), now)
+        for member in filter(None, map(planner.view.members.with_wireguard, searches.to_ping)):
+            self._meter.ping_host(member.key, now)
+        return answered
+
+    def _correct_drift(self, stats: Stats, now: float) -> None:
+        view, planned = self._planner.view, self._interface.planned
+        corrections = self.handshakes.former_relays.poll_drifted(stats, planned, now)
+        corrections |= drift.former_keys_at_relays(view, stats, planned)
+        corrections |= drift.answered_through_relay(view, self._planner.relayed, stats, planned)
+        self._interface.send_keepalives(corrections)
+        # Only a handshake makes the other end accept packets over TCP again.
+        self._interface.send_keepalives(drift.drifted_from_tcp(view, stats), restart=True)
+
     def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
-        """On a tunnel by TCP, an answered handshake means that large packets are lost only if they are being tried.
-        Until then, UDP may just have come back."""
+        """The diagnoses to report. For a tunnel over TCP, an answered test handshake points to an MTU problem only
+        while large probes are being lost. Before that, UDP may just have come back."""
         untried = self._planner.view.by_tcp.keys() - self._udp.answering_by_udp
         found = self._diagnoser.initiator.diagnoses
         return {key: each for key, each in found.items() if each.cause is not Cause.ANSWERED or key not in untried}
 
     def _try_again(self, searches: Mapping[bytes, Search], now: float) -> None:
-        """Restart these tunnels. If a tunnel through a relay keeps failing, the cause may be the idle tunnel with the
-        relay. A ping tells the relay where this node's packets come from, and without a reply that tunnel is
-        suspected."""
+        """Restart these tunnels. If a relayed one keeps failing, the idle tunnel with its relay may be the cause. So
+        ping the relay: that tells it this node's endpoint, and without a reply its tunnel is suspected."""
         planner = self._planner
         self.handshakes.restart(self._endpoints.try_next(searches, planner.relayed, planner.view, now))
         failing = (planner.view.members.with_wireguard(key) for key, search in searches.items() if search.retries > 1)
         for relay in sorted({planner.relayed[each.key] for each in failing if each and each.key in planner.relayed}):
             self._meter.ping_host(relay, now)
 
-    # Tests of UDP.
-
-    def _read_udp_answers(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
+    def _read_udp_answers(self, stats: Stats, now: float) -> None:
         answers = self._udp_tester.take_answers()
         for _, packet in answers:
             self._diagnoser.initiator.receive_packet(packet)
@@ -373,7 +368,8 @@ class TunnelMonitor:
         self._update_udp_restored(now)
 
     def _begin_large_probes(self, key: NodeKey, now: float) -> None:
-        """A member that is reached by TCP answers small packets by UDP."""
+        """Test with full-size probes whether a member on TCP, which now answers small UDP packets, can return to
+        UDP."""
         view = self._planner.view
         self._diagnoser.initiator.reset(key)
         self._prober.update(now)

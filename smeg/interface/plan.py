@@ -1,11 +1,9 @@
-"""Computes the operations that turn a WireGuard interface into what it should be, in an order that does no harm.
+"""Computes the operations that turn a WireGuard interface into its desired state, in an order that loses no packets.
 
 WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its holder. So
 a peer that loses a prefix is changed before the peer that gains it, and no operation here takes a prefix away silently.
 
-New routes are added before old ones are removed. So what stays reachable always has a route.
-
-Nothing here touches an interface, and the result does not depend on the order of a map.
+New routes are added before old ones are removed, so what stays reachable always has a route. The functions are pure.
 """
 
 from __future__ import annotations
@@ -66,8 +64,7 @@ def plan(
     routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
     added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
-    # Old routes are removed first: until then, packets take them instead of the route of another interface. But if
-    # this plan adds routes, the old ones are removed last.
+    # If no routes are added, old ones are removed first, because they would shadow those of another interface.
     operations += removed if not added else []
     keys = sorted({*present.peers, *wanted.peers} if only is None else only)
     operations += [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]

@@ -1,14 +1,14 @@
-"""Keeps the desired state of an interface up to date, and plans only the members that a change concerns.
+"""Updates the desired state of an interface incrementally: only the members that a change affects are recomputed.
 
-`desired_state.py` is the definition: the result here is always equal to it. A change concerns
+The result is always equal to that of `desired_state.py`. *Neighbours* are the members with a tunnel. A change affects
 
 - the members whose records, liveness, agreed paths, endpoints or routes have changed;
-- the members that take a detour through one of these;
+- the members whose agreed relay is one of these;
 - on a peer: the clients whose relay or standby relay is one of these. A peer that joins or returns may also displace
-  this node as a client's standby relay, or become the relay of a client that names no living one.
+  this node as a client's standby relay, or become the relay of a client whose record lists no live one.
 
-All members are planned if this node itself changes, or if a client's own relays do. That is also so for every change of
-a mesh in which peers cannot be planned one by one: relays decrypt packets, or two members claim one key or address.
+All members are recomputed if this node itself changes, or if a client's own relays do. They are also recomputed on
+every change while relays of older versions decrypt packets, or two members claim one key or address.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ class PlannedPeers:
         self._view: View | None = None
         """The view of the last plan. None if the next plan cannot build on it."""
         self._neighbours: dict[NodeKey, Member] = {}
-        self._to: dict[NodeKey, NodeKey] = {}
+        self._next_hops: dict[NodeKey, NodeKey] = {}
         self._relayed: TrackedMap[NodeKey, NodeKey] = TrackedMap()
         self._peers: TrackedMap[bytes, WgPeer] = TrackedMap()
         """The peers for the `_neighbours`."""
-        self._behind: Mapping[NodeKey, list[IPv6Network]] = {}
+        self._routed: Mapping[NodeKey, list[IPv6Network]] = {}
         """The prefixes that the routes give to each neighbour."""
         self._underlay: list[int] = []
         """The `ipv6_numbers` of the endpoints that the neighbours publish."""
@@ -69,12 +69,14 @@ class PlannedPeers:
             return self._plan_as_a_whole(view, choose)
         self._view = view
         gone = self._update_hops(view, affected)
-        tables, behind = routes_of(view, self.hops, self._neighbours, self._underlay)
-        affected |= changed_keys(self._behind, behind)
-        self._behind = behind
+        tables, routed = routes_of(view, self.hops, self._neighbours, self._underlay)
+        affected |= changed_keys(self._routed, routed)
+        self._routed = routed
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
-        addresses = {member.key: [host_prefix(member.address)] for member in neighbours if member.key in self._to}
-        peers = member_peers(view, self.hops, neighbours, (addresses, behind), choose)
+        addresses = {
+            member.key: [host_prefix(member.address)] for member in neighbours if member.key in self._next_hops
+        }
+        peers = member_peers(view, self.hops, neighbours, (addresses, routed), choose)
         self._peers = self._peers.change({**dict.fromkeys(gone), **peers})
         return with_other_peers(view, self.hops, self._peers, tables)
 
@@ -105,23 +107,23 @@ class PlannedPeers:
         if view.own in changed or (own_relays is not None and own_relays.relay in changed):
             return None
         if any(key in view.members.decrypting_relays and view.members.rings.is_peer(key) for key in peers):
-            # Any client may name this peer, and then its packets are decrypted.
+            # Any client may use this peer as its relay, and then its packets are decrypted.
             return None
         clients = self._dependencies.clients_of([*peers, view.own] if peers else ())
         return changed | clients | changed_keys(last.ipv4_addresses, view.ipv4_addresses)
 
     def _update_hops(self, view: View, affected: Collection[NodeKey]) -> list[bytes]:
-        """Work out the paths to these members again. Returns the WireGuard keys that they had as neighbours."""
+        """Compute the paths to these members again. Returns the WireGuard keys that they had as neighbours."""
         hops = view.paths.hops_to(affected)
         gone = [self._remove_neighbour(key) for key in affected if key in self._neighbours]
         for key in hops.neighbours - {view.own}:
             self._add_neighbour(view.members[key], key in hops.relayed)
         for key in affected:
-            self._to.pop(key, None)
+            self._next_hops.pop(key, None)
             self._dependencies.replace(key, _deciding_peers(view, key, key in hops.to))
-        self._to.update(hops.to)
+        self._next_hops.update(hops.to)
         self._relayed = self._relayed.change({key: hops.relayed.get(key) for key in affected})
-        self.hops = Hops(self._neighbours.keys(), self._to, None, self._relayed)
+        self.hops = Hops(self._neighbours.keys(), self._next_hops, None, self._relayed)
         return gone
 
     def _add_neighbour(self, member: Member, is_relayed: bool) -> None:

@@ -1,4 +1,7 @@
-"""Tells the Paths actor what the polls of WireGuard have shown: which tunnels are silent, and which are used."""
+"""Tells the Paths actor what the polls of WireGuard have shown: which tunnels are used, and which do not answer.
+
+A tunnel that does not answer is *silent*. The Paths actor negotiates another path for it.
+"""
 
 from __future__ import annotations
 
@@ -36,17 +39,17 @@ class TunnelReports:
         self._searches = searches
         self._own_endpoints = own_endpoints
         self.seen = m.TunnelsPolled(planner.view.mesh, {})
-        """The tunnels as the other actors know them."""
+        """The last published report."""
         self.has_reported_traffic = False
 
-    def tunnels(
+    def evaluate(
         self,
         stats: Mapping[bytes, PeerStats],
         planned: Mapping[bytes, WgPeer],
         proven: AbstractSet[NodeKey],
         now: float,
     ) -> m.TunnelsPolled:
-        """The evidence about the tunnels. `proven`: the members that have answered a probe for a direct path."""
+        """Build the report, and pin members that now send over TCP. `proven`: members that have answered a probe."""
         planner, view, last = self._planner, self._planner.view, self.seen
         silent = self._endpoints.silences(self._searches.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
@@ -82,7 +85,7 @@ class TunnelReports:
         members = map(self._planner.view.members.with_wireguard, failing)
         return frozenset(member.key for member in members if member is not None and member.key in self._planner.relayed)
 
-    def traffic(self, active: frozenset[NodeKey]) -> list[Message]:
+    def publish_traffic(self, active: frozenset[NodeKey]) -> list[Message]:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""
         view = self._planner.view
         negotiates = self._planner.is_client() or view.direct_candidates or view.agreed_hops
@@ -102,7 +105,7 @@ def _differ(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Sile
 def udp_reach(
     stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], silent: Container[bytes]
 ) -> m.UdpReach:
-    """How far the tunnels get that have completed a handshake, use UDP, and have not fallen silent."""
+    """Whether any working tunnel over UDP leads to the internet, or all of them only to private addresses."""
     working = (
         tunnel.endpoint
         for key, tunnel in stats.items()

@@ -1,4 +1,4 @@
-"""Finds the kernel routes that need a smaller MTU: those to a member, and those to the networks beyond it.
+"""Computes the MTU of the kernel routes to and through the members whose path MTU is below that of the interface.
 
 The same holds for a device that has its tunnel with this node. Its WireGuard key takes the place of a member's key.
 """
@@ -26,41 +26,40 @@ def device_routes(view: View, peers: Mapping[bytes, WgPeer]) -> list[Route]:
 
 
 def ipv4_route_mtus(
-    view: View, sizes: Mapping[NodeKey, int], devices: Iterable[Route] = ()
+    view: View, path_mtus: Mapping[NodeKey, int], devices: Iterable[Route] = ()
 ) -> tuple[tuple[IPv4Network, int], ...]:
     """The MTU by IPv4 destination, sorted. The arguments are those of `ipv6_route_mtus`."""
-    if not sizes:
+    if not path_mtus:
         return ()
-    members = (Route(view.ipv4_addresses[key], key) for key in sizes if key in view.ipv4_addresses)
-    routes = (route for route in (*members, *ipv4_routes(view), *devices) if route.via in sizes)
-    mtus = {ipv4.unmapped(route.prefix): sizes[route.via] for route in routes}
+    members = (Route(view.ipv4_addresses[key], key) for key in path_mtus if key in view.ipv4_addresses)
+    routes = (route for route in (*members, *ipv4_routes(view), *devices) if route.via in path_mtus)
+    mtus = {ipv4.unmapped(route.prefix): path_mtus[route.via] for route in routes}
     return tuple(sorted((network, mtu) for network, mtu in mtus.items() if isinstance(network, IPv4Network)))
 
 
 def ipv6_route_mtus(
-    view: View, device: InterfaceState, sizes: Mapping[NodeKey, int], devices: Iterable[Route] = ()
+    view: View, state: InterfaceState, path_mtus: Mapping[NodeKey, int], devices: Iterable[Route] = ()
 ) -> dict[tuple[Table, IPv6Network], int]:
-    """The MTU by IPv6 route. `device` is what the interface looks like. `sizes` has the path MTU of each member, in
-    bytes. `devices` are the `device_routes`."""
-    if not sizes:
+    """The MTU by IPv6 route in the interface's `state`. `devices` are the `device_routes`."""
+    if not path_mtus:
         return {}
     overlay = overlay_prefix(view.mesh)
-    # While this node has a former key, its own packets find the mesh in another table.
-    mesh_tables = (Table.MAIN, Table.OWN) if overlay in device.own_routes else (Table.MAIN,)
+    # During a rotation of this node's key, its own packets find the mesh in another table.
+    mesh_tables = (Table.MAIN, Table.OWN) if overlay in state.own_routes else (Table.MAIN,)
     mtus = {
-        (table, route.prefix): sizes[route.via]
-        for route in (*member_routes(view, sizes), *view.routes, *view.own_routes, *devices)
-        if route.via in sizes and route.prefix.subnet_of(overlay)
+        (table, route.prefix): path_mtus[route.via]
+        for route in (*member_routes(view, path_mtus), *view.routes, *view.own_routes, *devices)
+        if route.via in path_mtus and route.prefix.subnet_of(overlay)
         for table in mesh_tables
     }
-    in_kernel = {(table, prefix) for table in Table for prefix in device.routes_in(table)}
+    in_kernel = {(table, prefix) for table in Table for prefix in state.routes_in(table)}
     for routes, tables in ((view.routes, (Table.MAIN, Table.UNMARKED)), (view.own_routes, (Table.OWN,))):
         for route in routes:
-            if route.via not in sizes or route.prefix.subnet_of(overlay):
+            if route.via not in path_mtus or route.prefix.subnet_of(overlay):
                 continue
             for kernel_route in ((table, prefix) for prefix in _enclosing(route.prefix) for table in tables):
                 if kernel_route in in_kernel:
-                    mtus[kernel_route] = min(sizes[route.via], mtus.get(kernel_route, sizes[route.via]))
+                    mtus[kernel_route] = min(path_mtus[route.via], mtus.get(kernel_route, path_mtus[route.via]))
                     break
     return mtus
 

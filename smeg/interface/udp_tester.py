@@ -1,4 +1,4 @@
-"""Connects `smeg/paths/evidence/udp_tests.py` to one interface: sends the test packets, and draws the conclusions."""
+"""Sends the handshake initiations by which `UdpTests` checks whether UDP works, and evaluates the responses."""
 
 from __future__ import annotations
 
@@ -41,14 +41,15 @@ class UdpTester:
         self._interface.send_keepalives(self._tests.take_follow_ups(view, self._interface.planned, stats, now))
 
     def send_test(self, key: NodeKey, packet: bytes, used: Endpoint | None, now: float) -> bool:
-        """Send a test packet to the endpoints in a member's record, and to the one that its tunnel has `used`. Returns
+        """Send a test packet to a member's published endpoints, and to the one that its tunnel has `used`. Returns
         whether this host has an address of the same family as any of them.
 
-        The member takes the source of this packet for this node's endpoint. If that is another port than WireGuard's, a
-        relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel from TCP to UDP
-        too early."""
+        The member's WireGuard roams to the source of this packet. If that is another port than WireGuard's, a relay
+        drops this node's packets for a moment. But from WireGuard's port, the packet would end a tunnel over TCP too
+        early.
+        """
         member = self._planner.view.members[key]
-        # A tunnel by TCP has no search that would notice when the member's name leads elsewhere.
+        # For a tunnel over TCP, nothing else would notice that the member's host name has a new address.
         self._underlay.resolve_again(member.record.wireguard, now)
         endpoints = self._planner.endpoints.published(member, now)
         if used is not None and used not in endpoints and not is_by_tcp(used):
@@ -95,8 +96,8 @@ class UdpTester:
             self._searches.mark_all_silent()
 
     def _suspect_relays(self, now: float) -> None:
-        """UDP is blocked. The tunnels with this client's relays are idle, so nothing else shows that they are broken,
-        too. Direct paths may still work, as those to neighbours do when the router is offline."""
+        """Test this client's idle tunnels with its relays, because UDP is blocked. Direct paths are left alone: those
+        on the LAN still work when the router is offline."""
         kept_open = {key for key, peer in self._interface.planned.items() if peer.keepalive}
         direct = self._planner.wireguard_keys(self._planner.view.direct_candidates).values()
         self._searches.suspect(sorted(kept_open.difference(direct)), now)

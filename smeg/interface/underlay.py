@@ -1,4 +1,4 @@
-"""The host's network as the tunnels use it. The daemon and the simulator each implement this."""
+"""Declares how the tunnels use the host's own network, the underlay. The daemon and the simulator each implement it."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ from smeg.relaying.port import WireGuardPort
 
 
 class Underlay(Resolver, Protocol):
-    """The network below the mesh, in which members have their endpoints."""
-
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this UDP port at this host's own addresses."""
 
@@ -28,10 +26,10 @@ class Underlay(Resolver, Protocol):
         `recent_addresses`. None if this cannot be noticed."""
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
-        """Send an echo request of `size` bytes through an interface."""
+        """Send an ICMPv6 echo request of `size` bytes through an interface."""
 
     def echoes(self) -> list[tuple[IPv6Address, int, float]]:
-        """The echo replies since the last call: the sender, the number, and the seconds until the reply."""
+        """The echo replies since the last call: the sender, the sequence number, and the RTT in seconds."""
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """Send this packet to these endpoints by UDP, from another port than WireGuard's."""
@@ -40,7 +38,7 @@ class Underlay(Resolver, Protocol):
         """The answers to such packets since the last call, with their senders."""
 
     def open_port(self, port: int) -> WireGuardPort:
-        """WireGuard's own UDP port, for packets that are not for or from WireGuard here."""
+        """Open WireGuard's own UDP port for relayed packets and probes, which WireGuard itself does not handle."""
 
     def listen(self, resolved: Callable[[], None]) -> None:
         """Call `resolved`, from any thread, when the address of a name has become known."""

@@ -1,6 +1,6 @@
-"""Writes an interface as a file for wg-quick(8), from the answer to `plan`.
+"""Renders wg-quick(8) config files: for a copy of this node's interface, and for devices such as phones.
 
-A name that a member chose is written only into comments, and cannot end their line.
+Names that members chose appear only in comments, and control characters are replaced, so they cannot inject settings.
 """
 
 from __future__ import annotations
@@ -22,62 +22,62 @@ _NO_KEY = "# The private key is missing; add it with --with-private-key"
 
 
 def wg_quick(plan: InterfacePlan, private_key: str | None) -> str:
-    """`plan` is the daemon's answer. `private_key` is in base64. wg-quick itself makes routes from AllowedIPs."""
+    """`plan` is the daemon's description of its interface. `private_key` is in base64. wg-quick derives the routes from
+    AllowedIPs."""
     mesh = plan["mesh"]
     lines = [
-        f"# {_line(mesh.get('name'))} ({_line(mesh.get('id'))}), interface {_line(plan.get('interface'))}:",
+        f"# {_safe(mesh.get('name'))} ({_safe(mesh.get('id'))}), interface {_safe(plan.get('interface'))}:",
         "# a copy from the time of the export. Later changes in the mesh do not reach this file.",
         "[Interface]",
         f"PrivateKey = {private_key}" if private_key is not None else _NO_KEY,
-        *(f"Address = {_line(address)}" for address in plan.get("addresses") or []),
-        f"ListenPort = {_line(plan.get('listen_port'))}",
-        f"MTU = {_line(plan.get('mtu'))}",
+        *(f"Address = {_safe(address)}" for address in plan.get("addresses") or []),
+        f"ListenPort = {_safe(plan.get('listen_port'))}",
+        f"MTU = {_safe(plan.get('mtu'))}",
     ]
     for peer in plan.get("peers") or []:
-        lines += ["", "[Peer]", f"# {_line(peer.get('name'))}", f"PublicKey = {_line(peer.get('public_key'))}"]
+        lines += ["", "[Peer]", f"# {_safe(peer.get('name'))}", f"PublicKey = {_safe(peer.get('public_key'))}"]
         if peer.get("allowed_ips"):
-            lines.append(f"AllowedIPs = {', '.join(map(_line, peer['allowed_ips']))}")
+            lines.append(f"AllowedIPs = {', '.join(map(_safe, peer['allowed_ips']))}")
         if peer.get("endpoint"):
-            lines.append(f"Endpoint = {_line(peer['endpoint'])}")
+            lines.append(f"Endpoint = {_safe(peer['endpoint'])}")
         if peer.get("keepalive"):
-            lines.append(f"PersistentKeepalive = {_line(peer['keepalive'])}")
+            lines.append(f"PersistentKeepalive = {_safe(peer['keepalive'])}")
     return "\n".join([*lines, ""])
 
 
 def static_client(
     added: AddedDevice, plan: InterfacePlan, private_key: str, dns: Iterable[str] = (), zone: str = "smeg"
 ) -> str:
-    """The file for a static client, for `wg-quick` and the WireGuard apps of phones. `added` is the answer to
-    `add-static`, and `plan` the interface of its peer. With a DNS server, the client also resolves short names.
-    `zone` is the DNS zone of all meshes."""
+    """The config file for a device with a single peer. `added` is the daemon's response to `add-static`, and `plan` the
+    interface of that peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
     mesh, endpoint = plan["mesh"], _endpoint(added.get("endpoints"))
     servers = list(dns)
-    resolvers = ", ".join(map(_line, (*servers, f"{mesh.get('name')}.{zone}")))
-    addresses = [f"{_line(added.get('address'))}/128"]
+    resolvers = ", ".join(map(_safe, (*servers, f"{mesh.get('name')}.{zone}")))
+    addresses = [f"{_safe(added.get('address'))}/128"]
     allowed = [added.get("prefix")]
     if plan.get("ipv4"):
-        addresses.append(f"{_line(added.get('ipv4'))}/32")
+        addresses.append(f"{_safe(added.get('ipv4'))}/32")
         allowed.append(plan["ipv4"])
     allowed += [route for route in plan.get("routes") or [] if route != added.get("prefix")]
     lines = [
-        f"# {_line(added.get('name'))} in {_line(mesh.get('name'))}, through one peer",
+        f"# {_safe(added.get('name'))} in {_safe(mesh.get('name'))}, through one peer",
         "[Interface]",
         f"PrivateKey = {private_key}",
         f"Address = {', '.join(addresses)}",
         *([f"DNS = {resolvers}"] if servers else []),
-        f"MTU = {_line(plan.get('mtu'))}",
+        f"MTU = {_safe(plan.get('mtu'))}",
         "",
         "[Peer]",
-        f"PublicKey = {_line(plan.get('public_key'))}",
-        f"AllowedIPs = {', '.join(map(_line, allowed))}",
-        f"Endpoint = {_line(endpoint)}",
+        f"PublicKey = {_safe(plan.get('public_key'))}",
+        f"AllowedIPs = {', '.join(map(_safe, allowed))}",
+        f"Endpoint = {_safe(endpoint)}",
         f"PersistentKeepalive = {KEEPALIVE}",
     ]
     return "\n".join([*lines, ""])
 
 
 class DeviceFile(Struct, frozen=True):
-    """The parts that both files of a device have in common."""
+    """The parts that a device's two config files, for its primary and its backup peer, have in common."""
 
     name: str
     addresses: tuple[str, ...]
@@ -90,7 +90,7 @@ class DeviceFile(Struct, frozen=True):
     """In base64. None if only the device has it."""
 
     def text(self, peer: str, public_key: str, address: str, endpoint: str) -> str:
-        """The file that leads to this peer, for `wg-quick` and the WireGuard apps. `address` is the peer's in the mesh.
+        """The config file for this peer, for `wg-quick` and the WireGuard apps. `address` is the peer's in the mesh.
         Each line makes the QR code larger, and the code should fit into 80 columns."""
         servers = [address if server == MESH_DNS else server for server in self.dns]
         lines = [
@@ -107,7 +107,7 @@ class DeviceFile(Struct, frozen=True):
             f"Endpoint = {endpoint}",
             f"PersistentKeepalive = {KEEPALIVE}",
         ]
-        return "\n".join([*map(_line, lines), ""])
+        return "\n".join([*map(_safe, lines), ""])
 
 
 def _endpoint(endpoints: list[str] | None) -> str:
@@ -115,6 +115,6 @@ def _endpoint(endpoints: list[str] | None) -> str:
     return endpoints[0] if endpoints else ""
 
 
-def _line(value: object) -> str:
+def _safe(value: object) -> str:
     text = str(value)
     return "".join(each if each.isprintable() else "?" for each in text)

@@ -1,11 +1,12 @@
-"""Decides how long a node waits for others under load: every timeout extension and grace period is here.
+"""Computes how timeouts grow under load and on slow links: every timeout extension and grace period is here.
 
-A node that is short of CPU declares no false failures, for three reasons:
+An *observer* monitors a member's heartbeats. An *epoch* is a round of the mesh-wide roll call. A node that is short of
+CPU declares no false failures, for three reasons:
 
-1. It judges silence only up to what it has sent and read (`smeg/liveness/lag.py`).
-2. Only unanswered pings prove a silence (`smeg/liveness/monitored_member.py`).
-3. It measures its own *lag*, and reports it as `lag` in its heartbeats. Everybody then waits longer, as this table
-   says. This resembles the local health multiplier of Lifeguard, the extension of SWIM.
+1. It evaluates timeouts only up to the time until which it has sent and read everything (`smeg/liveness/lag.py`).
+2. Only unanswered pings prove that a member is silent (`smeg/liveness/monitored_member.py`).
+3. It measures its own *lag*, and reports it in its heartbeats. Everybody then waits longer, as this table says. This
+   resembles the local health multiplier of Lifeguard, the extension of SWIM.
 
 | Who waits | For what | How long | Why |
 |---|---|---|---|
@@ -14,14 +15,14 @@ A node that is short of CPU declares no false failures, for three reasons:
 | a client | its busy peer's heartbeat | `announced_lag` | The peer sends each client fewer heartbeats. |
 | an observer | its own decision | its lag | The suspicions of other observers waited in its queues. |
 | any node | the answers to an epoch | `prune_delay` | An answer passes up to four queues. |
-| any node | equal digests | `repair_delay` | News is still on its way, and a repair adds load. |
+| any node | equal digests | `repair_delay` | Updates are still in flight, and anti-entropy adds load. |
 | a client | the tunnel to its new relay | `relay_move_delay` | Each move adds a record to the relay's load. |
-| a tunnel | a handshake or an agreement | `TimeoutMargin` | A retry voids the attempt that is on its way. |
-| a new pair | a direct path and a key | `TimeoutMargin` | They cost its relays 17 messages, and most flows are short. |
+| a tunnel | a handshake or a negotiation | `TimeoutMargin` | A retry cancels the attempt that is in flight. |
+| a new flow | a direct path and a key | `TimeoutMargin` | They cost relays 17 messages, and most flows are short. |
 | a client | its next ping of a silent peer | `client_ping_pause` | The peer may be overloaded by such pings. |
 | a dialler | a gossip handshake | `handshake_factor` | A retry doubles the work of the other end. |
 
-All times are in seconds. This module reads no clock. `docs/internals/testing.md` names a test for each rule.
+All times are in seconds. `docs/internals/testing.md` names a test for each rule.
 """
 
 from __future__ import annotations
@@ -61,7 +62,8 @@ MAX_HANDSHAKE_FACTOR = 4
 CLIENTS_PER_TURN = 400
 MAX_TURNS = 3
 LAG_PER_TURN = 2.0
-"""With this lag for each turn, a client of any release pings its peer only when a heartbeat is really missing."""
+"""A busy peer serves its clients round-robin, in `heartbeat_turns`. If it announces this lag for each turn, a client of
+any release pings it only when a heartbeat is really missing."""
 
 NEWCOMER_GRACE = 10.0
 ORPHAN_GRACE = 6.0
@@ -96,7 +98,7 @@ def measured_lag(announced: float) -> float:
 
 
 def prune_delay(grace: float, lag: float) -> float:
-    """The time after a member's third missed epoch. `lag` is the longest of this node and the watched members."""
+    """The time after a member's third missed epoch. `lag` is the longest of this node and the monitored members."""
     return grace + LATE_STEPS * lag if lag else 0.0
 
 
@@ -124,7 +126,7 @@ class GracePeriods:
       it gets the longest lag of the others on top, and its timeout assumes that lag meanwhile.
     - After this node's start, all members do. Thousands of clients need longer to connect, so each client that arrives
       gives the others `ARRIVAL_GRACE` more, until `MAX_START_GRACE` after the start. That does not hold for the members
-      that were pruned before the start. `pruned_before` has the beginnings of their keys.
+      that were pruned before the start. `pruned_before` has their key prefixes.
     """
 
     def __init__(self, shortest_timeout: float, pruned_before: Container[bytes]) -> None:
@@ -161,7 +163,7 @@ class GracePeriods:
 
 
 class TimeoutMargin(Generic[Key]):
-    """The extra time for an answer from a member: about its RTT, which the kernel measures on the gossip connection.
+    """The seconds to add to a timeout for a member: about its RTT, which the kernel measures on the gossip connection.
 
     The Gossip actor reports RTTs of 0.25 s or more as `RttsMeasured`. The keys are node keys or WireGuard keys.
     """
@@ -172,7 +174,7 @@ class TimeoutMargin(Generic[Key]):
         self._peer_lag = 0.0
 
     def set_rtts(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:
-        """`slow` has the round-trip times on slow links, by key. `least` counts for all other members. It is zero
+        """`slow` has the RTTs of slow links, by key. `least` counts for all other members. It is zero
         unless every measured link is slow, which means that this node's own link is."""
         self._slow = slow
         self._least = least
@@ -185,7 +187,7 @@ class TimeoutMargin(Generic[Key]):
         return self._slow.get(key, self._least).response_time
 
     def through_peers(self, key: Key) -> float:
-        """The same for an answer that the daemons of peers have to forward."""
+        """The same for a response that the daemons of peers have to forward."""
         return self.of(key) + self._peer_lag
 
     @property

@@ -30,7 +30,7 @@ class LocalAddresses:
         self._sources_for = sources_for
         self._by_endpoint: dict[tuple[str, int], tuple[str, ...]] = {}
         """The addresses at which each endpoint's packets have arrived, the latest first. Tuples hash faster than
-        endpoints, and each relayed packet needs two look-ups."""
+        endpoints, and each relayed packet needs two lookups."""
         self._by_host: dict[str, tuple[str]] = {}
         """The latest address for each host. It stays right when a NAT changes the port."""
         self._trim_above = MAX_NON_MEMBERS
@@ -38,7 +38,8 @@ class LocalAddresses:
         """Grows whenever the packets of a host arrive at another address than before."""
 
     def arrived(self, source: Endpoint, local: str, in_session: bool) -> None:
-        """A packet has arrived at `local`. Unless it is `in_session`, it may be a test, so earlier addresses stay."""
+        """Note that a packet has arrived at `local`. Earlier addresses stay unless it is `in_session`: it may be a
+        probe."""
         key = source.host, source.port
         known = self._by_endpoint.get(key, ())
         if known == (local,):
@@ -58,12 +59,12 @@ class LocalAddresses:
         return known or tuple(islice(self._sources_for(to), MAX_CANDIDATES)) or (ROUTED,)
 
     def for_own_packet(self, to: Endpoint) -> Sequence[str]:
-        """The routed address is always included, because this host may have moved since the last arrival."""
+        """The source addresses for this node's own packets. The routed one is included, as this host may have moved."""
         latest = self.latest(to)
         return (latest,) if latest == ROUTED or latest in islice(self._sources_for(to), 1) else (latest, ROUTED)
 
     def trim(self, is_member: Callable[[Endpoint], bool]) -> None:
-        """Forget the strangers if there are too many."""
+        """Forget the endpoints of non-members if there are too many."""
         if len(self._by_endpoint) > self._trim_above:
             self._by_endpoint = {key: known for key, known in self._by_endpoint.items() if is_member(Endpoint(*key))}
             self._by_host = {host: self._by_host[host] for host, _ in self._by_endpoint}

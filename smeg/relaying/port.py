@@ -1,4 +1,4 @@
-"""WireGuard's UDP port as the daemon uses it. The daemon and the simulator each implement this."""
+"""Declares the daemon's raw access to WireGuard's UDP port. The daemon and the simulator each implement it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class OffloadResult(NamedTuple):
 
 
 class WireGuardPort(Protocol):
-    """WireGuard's UDP port, for packets that are not for or from WireGuard here."""
+    """Sends and receives relayed packets and probes, which this host's WireGuard does not handle."""
 
     opened: bool
     """Whether this process may use the port."""
@@ -31,18 +31,18 @@ class WireGuardPort(Protocol):
         """The descriptors that become readable when packets have arrived."""
 
     def receive_sessions(self, sessions: Collection[int]) -> None:
-        """Receive the data packets with these session numbers, too."""
+        """Receive the data packets with these receiver indexes, too."""
 
     def offload(self, flows: Collection[Flow]) -> None:
-        """Have the kernel pass on these packets, as far as it can. Returns at once. Packets that the kernel does not
-        pass on, or not yet, are still received here."""
+        """Have the kernel forward these flows, as far as it can. Returns at once. Packets that the kernel does not
+        forward, or not yet, are still received here."""
 
     @property
     def last_offload(self) -> OffloadResult:
         """The result of the last `offload` that has ended."""
 
     def offloaded_flows(self) -> Collection[Flow]:
-        """The packets that the kernel still passes on for an earlier daemon."""
+        """The flows that the kernel still forwards for the previous daemon."""
 
     def forget(self) -> None:
         """Remove all offloaded flows from the kernel. Only `close` may follow."""

@@ -1,8 +1,8 @@
-"""Uses WireGuard's UDP port beside WireGuard: relays packets between other members, and sends and answers probes.
+"""Shares the UDP port with WireGuard: relays packets between other members, and carries hole-punching probes.
 
 `table.py` decides where a packet goes. The daemon forwards each handshake and the first data of its session. It
-hands busy sessions to the kernel (`smeg/edges/wireguard/relay_offload.py`) in the background, and goes on
-forwarding their data until that is done.
+offloads busy sessions to the kernel (`smeg/edges/wireguard/relay_offload.py`) in the background, and goes on forwarding
+their data until that is done.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 REFRESH_FOR_HANDSHAKE = 1.0
-"""Seconds after which the endpoints of the peers are read again when a handshake is to be passed on."""
+"""Seconds after which the endpoints of the peers are read again when a handshake is to be forwarded."""
 REFRESH_FOR_UNKNOWN_SOURCE = 0.05
 """The same when a packet comes from an unknown endpoint: a NAT may have changed the port of a peer."""
 REFRESH_PAUSE_FACTOR = 5.0
-"""The least pause after such a read, as a multiple of the time that it took. No packet is relayed during a read."""
+"""The shortest pause after such a read, as a multiple of the time that it took. No packet is relayed during a read."""
 PAUSE_FACTOR = 20.0
 """The pause after an offload to the kernel, as a multiple of the time that it took."""
 MAX_ANSWERS = 64
@@ -60,9 +60,9 @@ class SharedPort:
         self._refreshed_at = -inf
         self._refresh_seconds = 0.0
         self._sessions: frozenset[int] = frozenset()
-        """The session numbers whose data packets the port receives."""
+        """The receiver indexes of the sessions whose data packets the port receives."""
         self._flows: frozenset[Flow] = frozenset()
-        """The packets that the kernel passes on."""
+        """The flows that the kernel forwards."""
         self._offload_at = inf
         self._offloaded_at = -inf
         self._moves_end_at: deque[float] = deque()
@@ -74,7 +74,7 @@ class SharedPort:
 
     @property
     def problems(self) -> tuple[Problem, ...]:
-        """Why the kernel does not pass on the packets that this host relays."""
+        """Why the kernel does not forward the packets that this host relays."""
         problem = self._port.last_offload.problem if self._port is not None else None
         return (problem,) if problem is not None else ()
 
@@ -88,7 +88,7 @@ class SharedPort:
         return frozenset(self._port.descriptors if self._port is not None else ())
 
     def opened(self, port: WireGuardPort) -> None:
-        """The interface has this port."""
+        """Take over the port of a newly opened interface, with the flows that the previous daemon has offloaded."""
         self.stop_relaying()
         self._port = port
         self._flows = frozenset(port.offloaded_flows())
@@ -102,18 +102,18 @@ class SharedPort:
         self._watch(port.descriptors)
 
     def set_relayed(self, relayed: Collection[bytes]) -> None:
-        """A plan was applied. This node reaches these peers through other relays."""
+        """Set the WireGuard peers that this node itself reaches through other relays."""
         self._relayed = frozenset(relayed)
         self._refreshed_at = -inf
 
     def await_initiations(self, indexes: frozenset[bytes]) -> None:
-        """Watch for the handshakes with these sender indexes, and for no others."""
+        """Look for the handshakes with these sender indexes, and for no others."""
         self._awaited_initiations = indexes
         self.arrived_initiations &= indexes
 
     def receive(self, now: float) -> bool:
-        """Handle the packets that have arrived. Returns whether they are news for this host's own tunnels: a handshake,
-        or the answer to a probe."""
+        """Handle the packets that have arrived. Returns whether this host's own tunnels need a poll, because a
+        handshake or the reply to a probe was among them."""
         port = self._port
         if port is None:
             return False
@@ -125,7 +125,7 @@ class SharedPort:
             if packet[:4] not in (DATA, INITIATION, RESPONSE, COOKIE):
                 if (answer := self._probes.receive(packet, source)) is not None:
                     _send_from_candidates(port, answer, source)
-            elif (endpoint := self._next_hop(port, source, packet, now)) is None:
+            elif (endpoint := self._route(port, source, packet, now)) is None:
                 has_handshake |= packet[:4] != DATA
             elif packet[:4] == RESPONSE:
                 responses.append((packet, endpoint))
@@ -142,7 +142,7 @@ class SharedPort:
         local.trim(self._table.knows)
         return has_handshake or len(self._probes.answered) > answered_before
 
-    def _next_hop(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
+    def _route(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
         kind = packet[:4]
         if kind == INITIATION and packet[4:8] in self._awaited_initiations:
             self.arrived_initiations.add(packet[4:8])
@@ -186,7 +186,7 @@ class SharedPort:
             port.offload(flows)
 
     def _update_filter(self, port: WireGuardPort, now: float) -> None:
-        """Receive the data of new sessions, before the ends know that they have one."""
+        """Extend the socket filter to new sessions, before their responses are forwarded and data can follow."""
         sessions = self._table.session_numbers()
         if sessions != self._sessions:
             self._offload_at = min(self._offload_at, self._table.next_offload(now))
@@ -194,7 +194,7 @@ class SharedPort:
             port.receive_sessions(sessions)
 
     def end_sessions(self, one: bytes, other: bytes, now: float) -> None:
-        """These two members have agreed on a direct path. Stop passing on their packets after `MOVE_GRACE`."""
+        """These two members have agreed on a direct path. Stop relaying their packets after `MOVE_GRACE`."""
         self._table.end(one, other, now + MOVE_GRACE)
         self._moves_end_at.append(now + MOVE_GRACE)
 
@@ -214,7 +214,7 @@ class SharedPort:
         self._close_port()
 
     def close(self) -> None:
-        """Close the port. The kernel goes on passing on the packets of all sessions."""
+        """Close the port. The kernel goes on forwarding the packets of all sessions."""
         if self._port is not None:
             self._offload(self._port, inf)
         self._close_port()

@@ -1,11 +1,10 @@
-"""Passes on the packets of WireGuard tunnels between other members, without being able to read them.
+"""Routes the packets of WireGuard tunnels between other members by their headers, without being able to read them.
 
-The packets arrive at WireGuard's own port, and show their receiver. The first packet of a handshake has a checksum
-that is keyed with the receiver's public key. All others have a number that the receiver has chosen in its own handshake
-packet. So a relay needs no keys, and nobody has to ask before using it. It learns the members' endpoints from its own
-tunnels with them.
+A handshake initiation identifies its receiver by `mac1`, which is keyed with the receiver's public key. All other
+packets carry a receiver index (here: *session number*) from the handshake. So a relay needs no session keys and no
+signalling. It learns the endpoints of its *neighbours*, the members that it reaches directly, from its own tunnels.
 
-A session number counts only between the two ends whose handshake this relay has passed on in both directions. It leads
+A session number counts only between the two ends whose handshake this relay has forwarded in both directions. It leads
 to a member, not to an endpoint, because endpoints change.
 
 Source: the WireGuard paper (Donenfeld, 2017), section 5.4.
@@ -33,30 +32,30 @@ _LABEL_MAC1 = b"mac1----"
 RESPONSE_TIMEOUT = 5.0
 """Seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
 CROSSING_WINDOW = 1.0
-"""Seconds for which an initiation blocks one in the opposite direction, because two handshakes that cross undo each
+"""Seconds for which an initiation blocks one in the opposite direction, because two handshakes that cross cancel each
 other."""
 FORMER_RELAY_GRACE = 10.0
 """Seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
 MOVE_GRACE = 2.0
-"""Seconds for which the packets of two members are still passed on after they have agreed on a direct path. Both ends
+"""Seconds for which the packets of two members are still forwarded after they have agreed on a direct path. Both ends
 need time to change their tunnels. Later packets are dropped, because WireGuard answers to where the last packet came
 from, and so a busy tunnel would never leave the relay."""
 RELAYED_SESSION_LIFETIME = SESSION_LIFETIME + RESPONSE_TIMEOUT
 EXPIRE_EVERY = 0.25
-"""The least seconds between two searches for expired sessions, which look at all sessions."""
+"""The shortest time in seconds between two searches for expired sessions, which look at all sessions."""
 HANDSHAKE_RATE = 20.0
 """The handshakes that one neighbour may begin per second."""
 HANDSHAKE_BURST = 200.0
 TRANSFER_PACKETS = 64
-"""So many large packets of one size to one receiver are a transfer."""
+"""So many large packets of one size to one receiver are a bulk *transfer*, whose GRO batches the kernel can forward."""
 MIN_TRANSFER_PACKET_BYTES = 1000
 TRANSFER_PAUSE_SECONDS = 0.3
-"""A transfer gives way to another one of its sender when it has paused for so long."""
+"""A sender's transfer is replaced by a newer one when it has paused for so long."""
 OFFLOAD_PACKETS = 16
 """A new session is handed to the kernel after so many packets in one direction. Most pairs end or move to a direct path
 before that, and one run of `nft` costs as much CPU time as a hundred packets."""
 RENEWAL_OFFLOAD_AFTER = 0.3
-"""Seconds until the renewal of an offloaded session follows. The kernel forwards even while the daemon is down."""
+"""Seconds until a rekeyed session is offloaded if its predecessor was, so that it survives a stop of the daemon."""
 MAX_SENDERS = 4096
 """The most neighbours whose rate is tracked."""
 
@@ -75,7 +74,7 @@ class Flow(Struct, frozen=True):
 
 
 class _Run(Struct):
-    """Large packets from one neighbour that have the same receiver and size."""
+    """A run of large packets from one neighbour that have the same receiver and size."""
 
     to: bytes
     packet_bytes: int
@@ -107,7 +106,7 @@ class _Session(Struct):
 
 
 class RelayTable:
-    """The sessions that one interface relays. Members are named by their WireGuard keys. Times are monotonic
+    """The sessions that one interface relays. Members are identified by their WireGuard keys. Times are monotonic
     seconds."""
 
     def __init__(self, own: bytes) -> None:
@@ -168,8 +167,8 @@ class RelayTable:
         return mac1(handshake[:-32], self._own) == handshake[-32:-16]
 
     def route(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
-        """The endpoint to which this packet has to be sent on. None if it is for this host's own WireGuard, or if one
-        of its ends is not a member."""
+        """Track a packet, and return the endpoint to forward it to. None if it is for this host's own WireGuard, or if
+        one of its ends is not a member."""
         sender, kind = self._neighbours.get(source), packet[:4]
         if sender is None:
             return None
@@ -180,7 +179,7 @@ class RelayTable:
         if kind == RESPONSE and len(packet) == RESPONSE_BYTES:
             return self._route_response(packet, sender, now)
         if kind == COOKIE and len(packet) == COOKIE_BYTES:
-            # A busy host answers with it to either packet of a handshake.
+            # A host under load sends a cookie reply to either packet of a handshake.
             initiation = self._initiations.get((sender, packet[4:8]))
             return self._endpoints.get(initiation.neighbour) if initiation else self._route_data(packet, sender, now)
         return None
@@ -193,7 +192,7 @@ class RelayTable:
         if session.packets == OFFLOAD_PACKETS and now < session.offload_at:
             self._offload_now(session.ends, now)
         if len(packet) >= MIN_TRANSFER_PACKET_BYTES:
-            self._count(sender, session.to, len(packet), now)
+            self._track_transfer(sender, session.to, len(packet), now)
         return self._endpoints.get(session.to)
 
     def _offload_now(self, ends: frozenset[bytes], now: float) -> None:
@@ -202,7 +201,7 @@ class RelayTable:
             if session.ends == ends:
                 session.offload_at = min(session.offload_at, now)
 
-    def _count(self, sender: bytes, to: bytes, size: int, now: float) -> None:
+    def _track_transfer(self, sender: bytes, to: bytes, size: int, now: float) -> None:
         transfer, run = self._transfers.get(sender), self._runs.get(sender)
         if transfer is not None and transfer.to == to and transfer.packet_bytes == size:
             transfer.last_at = now
@@ -221,7 +220,7 @@ class RelayTable:
         member = self._receiver(packet)
         if member is None:
             return None
-        self._try_first(sender)
+        self._mark_recent(sender)
         if now >= self._expired_at + EXPIRE_EVERY:
             self.expire(now)
         neighbour = self._next_hops[member]
@@ -244,10 +243,10 @@ class RelayTable:
         signed, mac = packet[:-32], packet[-32:-16]
         member = next((member for member, key in reversed(self._macs.items()) if mac1(signed, key) == mac), None)
         if member is not None:
-            self._try_first(member)
+            self._mark_recent(member)
         return member
 
-    def _try_first(self, member: bytes) -> None:
+    def _mark_recent(self, member: bytes) -> None:
         if member in self._macs:
             self._macs[member] = self._macs.pop(member)
 
@@ -278,7 +277,7 @@ class RelayTable:
         return self._endpoints.get(initiation.neighbour)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:
-        """Go on with the sessions that an earlier daemon has left to the kernel."""
+        """Adopt the sessions that the previous daemon has offloaded to the kernel."""
         for flow in flows:
             sender, to = (self._neighbours.get(endpoint) for endpoint in (flow.source, flow.to))
             if sender is not None and to is not None:
@@ -329,5 +328,5 @@ def mac_key(public: bytes) -> bytes:
 
 
 def mac1(signed: bytes, key: bytes) -> bytes:
-    """`mac1` of a packet."""
+    """The MAC that shows to whom a handshake packet is addressed."""
     return blake2s(signed, key=key, digest_size=16).digest()

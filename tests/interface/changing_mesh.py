@@ -282,4 +282,4 @@ class ChangingMesh:
         """Another program changes a peer, and the regular check finds that."""
         key = self.members[self._anybody()].certified.wireguard
         self.backend.apply((self.random.choice((RemovePeer(key), SetPeer(WgPeer(key, PREFIXES[2:3])))),))
-        self.interface.is_unchanged()
+        self.interface.reload()

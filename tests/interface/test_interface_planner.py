@@ -32,7 +32,7 @@ def new_planner(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> Inte
 
 
 def chosen(planner: InterfacePlanner) -> Endpoint | None:
-    state = planner.state(0.0)
+    state = planner.update_plan(0.0)
     assert state is not None
     return state.peers[OTHER.wireguard_key].endpoint
 

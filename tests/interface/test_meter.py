@@ -179,21 +179,21 @@ def test_one_packet_costs_one_measurement_whose_result_is_reported_for_a_while()
 def test_a_relayed_path_is_measured_when_it_lasts_or_moves() -> None:
     paths, other = MeasuredPaths(), NodeKey(bytes([1]) * 32)
     paths.used([ONE, other], MTU, 0.0, relayed={ONE, other})
-    assert paths.due(Schedule(0.0)) == []
+    assert paths.take_due(Schedule(0.0)) == []
     paths.restart({other})
-    assert [(echo.to, echo.size) for echo in paths.due(Schedule(0.9))] == [(other, MTU), (other, SMALL)]
-    assert [(echo.to, echo.size) for echo in paths.due(Schedule(RELAYED_DELAY))] == [(ONE, MTU), (ONE, SMALL)]
+    assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(0.9))] == [(other, MTU), (other, SMALL)]
+    assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(RELAYED_DELAY))] == [(ONE, MTU), (ONE, SMALL)]
 
 
 def test_of_many_members_the_first_ones_are_measured() -> None:
     paths = MeasuredPaths()
     keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MAX_MEASURED)]
     paths.used(keys, MTU, 0.0)
-    assert [echo.to for echo in paths.due(Schedule(0.0)) if echo.size == SMALL] == keys[:MAX_MEASURED]
+    assert [echo.to for echo in paths.take_due(Schedule(0.0)) if echo.size == SMALL] == keys[:MAX_MEASURED]
     # When the first ones have fallen silent, others get their turn.
-    paths.due(Schedule(USED_FOR))
+    paths.take_due(Schedule(USED_FOR))
     paths.used(keys[MAX_MEASURED:], MTU, USED_FOR)
-    assert {echo.to for echo in paths.due(Schedule(USED_FOR))} == set(keys[MAX_MEASURED:])
+    assert {echo.to for echo in paths.take_due(Schedule(USED_FOR))} == set(keys[MAX_MEASURED:])
 
 
 def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
@@ -211,7 +211,7 @@ def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
 def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
     link = Link(1500)
     link.paths.used([ONE], MTU, 0.0)
-    for echo in link.paths.due(Schedule(0.0)):
+    for echo in link.paths.take_due(Schedule(0.0)):
         link.paths.answered(ONE, echo.number, claimed)
     assert link.paths.quality() == {}
     link.mtu = 1340

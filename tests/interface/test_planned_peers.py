@@ -18,7 +18,7 @@ PLANS = 100
 
 
 def apply(mesh: ChangingMesh) -> InterfaceState:
-    state = mesh.planner.state(0.0)
+    state = mesh.planner.update_plan(0.0)
     assert state is not None
     mesh.interface.apply(state)
     return state

@@ -1,1 +1,1 @@
-"""The state of a WireGuard interface, and of the path to each member."""
+"""Defines the values that describe a WireGuard interface, and the path to each member."""

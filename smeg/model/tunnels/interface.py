@@ -1,8 +1,7 @@
-"""The state of a WireGuard interface, as values. The planner and the backends exchange these.
+"""Defines the state of a WireGuard interface, the operations that change it, and the backends that apply them.
 
-A `InterfaceState` describes an interface as it is (`Backend.read`) or as it should be (`desired_state.py`).
-`plan.difference` compares the two and returns the `Operation`s that lead from one to the other. Nothing here touches an
-interface.
+An `InterfaceState` is an interface as it is (`Backend.read`) or as it should be (`smeg/interface/desired_state.py`).
+`smeg/interface/plan.py` compares the two, and returns the `Operation`s that lead from one to the other.
 """
 
 from __future__ import annotations
@@ -23,14 +22,13 @@ MAX_INTERFACE_NAME = 15
 DIRECT_MARK = 0x53 << 24
 """The mark (`fwmark`) on WireGuard's own packets. No route of any mesh applies to packets with this mark."""
 EXIT_MARK = DIRECT_MARK + 1
-"""The mark on packets that have to go through an exit, whatever other routes this host has."""
+"""The mark on packets that have to go through an exit node, whatever other routes this host has."""
 SHARED_MARK = DIRECT_MARK + 3
-"""The mark on packets that may take the routes to shared networks, whatever their source address is."""
+"""The mark on packets that may take the routes to shared subnets, whatever their source address is."""
 
 
 class Table(Enum):
-    """The routing table of a kernel route. It decides for which packets the route is used. `smeg/host/ipv6_rules.py`
-    lists the rules."""
+    """The routing table of a route. The policy routing rules in `smeg/host/ipv6_rules.py` select it."""
 
     MAIN = "main"
     """For all packets. The longest match counts, also among the host's own routes."""
@@ -65,7 +63,7 @@ class InterfaceState(Struct, frozen=True):
     addresses: tuple[IPv6Interface, ...]
     """Sorted, without link-local addresses, which smegmesh does not manage."""
     routes: tuple[IPv6Network, ...]
-    """Sorted. The kernel routes through this interface that smegmesh makes in the main table."""
+    """Sorted. The kernel routes through this interface that smegmesh adds to the main table."""
     peers: Mapping[bytes, WgPeer]
     """By public key."""
     unmarked_routes: tuple[IPv6Network, ...] = ()
@@ -122,14 +120,13 @@ class Quality(Struct, frozen=True):
     round_trip: float
     """In seconds: the median of the last echo requests."""
     lost: float
-    """The share of the last echo requests that were not answered."""
+    """The fraction of the last echo requests that were not answered."""
     size: int
-    """Bytes of the largest packet that gets through."""
+    """The path MTU in bytes."""
 
 
 class SetInterface(Struct, frozen=True):
-    """Set the port, the MTU and the mark, and bring the interface up. The backend already has the private
-    key, from `open`."""
+    """Set the port, the MTU and the mark, and bring the interface up. The backend has the private key from `open`."""
 
     listen_port: int
     mtu: int
@@ -179,7 +176,7 @@ KINDS: Mapping[type[Operation], str] = {
 
 
 class InterfaceSpec(Struct, frozen=True):
-    """Everything that a backend needs to make an interface, or to adopt the one that a dead daemon left."""
+    """Everything that a backend needs to create an interface, or to adopt the one that the previous daemon left."""
 
     name: str
     private_key: Secret
@@ -189,17 +186,17 @@ class InterfaceSpec(Struct, frozen=True):
 
 @runtime_checkable
 class BackendOnHost(Protocol):
-    """The additional methods of a `Backend` with a real interface, on a host that other programs change, too."""
+    """The additional methods of a `Backend` with a real interface, on a host that other processes change, too."""
 
     notes: tuple[Problem, ...]
     """Remarks about the open interface, for `status`."""
 
     @property
     def descriptors(self) -> tuple[int, ...]:
-        """File descriptors that become readable when another program has changed something."""
+        """File descriptors that become readable when another process has changed something."""
 
     def has_changed(self) -> bool:
-        """Whether another program has changed something since the last call."""
+        """Whether another process has changed something since the last call."""
 
     def program_version(self) -> str:
         """The version of the wireguard-go that runs the interface. Empty if there is none, or it is not known."""
@@ -219,7 +216,7 @@ class Backend(Protocol):
     """`kernel`, `userspace` or `dry-run`."""
 
     def open(self, spec: InterfaceSpec) -> None:
-        """Make the interface with its key, port and MTU, or adopt an existing one of this name that is ours.
+        """Create the interface with its key, port and MTU, or adopt an existing one of this name that is ours.
 
         Codes: `no-permission`, `no-backend`, `port-in-use`, `interface-taken` (one of this name exists and is not a
         WireGuard interface of ours).
@@ -236,7 +233,7 @@ class Backend(Protocol):
         """The last handshake, the endpoint and the counters of each peer, by public key."""
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
-        """Limit the size of packets on these routes, in bytes. On all other routes the MTU is the limit."""
+        """Set the MTU of these routes, in bytes. All other routes have the MTU of the interface."""
 
     def close(self) -> None:
         """Remove the interface, its routes, its process and its socket. Does nothing if they are already gone."""

@@ -1,6 +1,6 @@
-"""The state of the path to one member: the agreement with that member, and the evidence from its tunnel.
+"""Defines the state of the path to one member: what was negotiated with it, and the evidence from its tunnel.
 
-`smeg/paths/choice.py` chooses the path from this state. A member at rest has no state.
+`smeg/paths/choice.py` chooses the path from this state. A member on a working default path has the state `AT_REST`.
 """
 
 from __future__ import annotations
@@ -21,13 +21,12 @@ def is_by_tcp(endpoint: Endpoint | None) -> bool:
 
 
 class AgreedPath(Enum):
-    """The UDP path on which the two ends have agreed. `smeg/paths/agreements/negotiation.py` has the steps between
-    these."""
+    """The UDP path on which the two ends have agreed (`smeg/paths/agreements/negotiation.py`)."""
 
     NOTHING = auto()
-    """Packets take the path that every node derives."""
+    """Packets take the default path, which every node derives from the member list."""
     PROBING = auto()
-    """Both ends send probes for a direct path through NAT. Packets do not take that path yet."""
+    """Both ends send hole-punching probes for a direct path. Packets do not take that path yet."""
     DIRECT = auto()
     DETOUR = auto()
     """A third peer relays between two peers."""
@@ -36,12 +35,12 @@ class AgreedPath(Enum):
 class Agreement(Struct, frozen=True):
     udp: AgreedPath = AgreedPath.NOTHING
     endpoints: tuple[Endpoint, ...] = ()
-    """The endpoints at which the other end may be, according to itself and to relays."""
+    """The candidate endpoints of the other end, according to itself and to relays."""
     third_peer: NodeKey | None = None
     initiates_tcp: bool = False
-    """Whether this node sends by TCP. The other end only answers that way."""
+    """Whether this node has initiated WireGuard over TCP."""
     is_udp_mtu_low: bool = False
-    """Whether either end has begun TCP because only small packets get through by UDP."""
+    """Whether either end has initiated TCP because only small packets get through by UDP."""
     accepts_tcp: bool = False
     """Whether the other end has asked for TCP, and this node has agreed."""
 
@@ -51,7 +50,7 @@ class Agreement(Struct, frozen=True):
         return self.udp in (AgreedPath.PROBING, AgreedPath.DIRECT)
 
     def hop_to(self, member: NodeKey) -> NodeKey | None:
-        """The neighbour that gets the packets for the other end. None for the neighbour that every node derives."""
+        """The agreed next hop for the packets to the other end. None for the default path."""
         return member if self.udp is AgreedPath.DIRECT else self.third_peer
 
 
@@ -64,7 +63,7 @@ class Silence(Struct, frozen=True):
 
 
 class Cause(Enum):
-    """What a test handshake has shown about a silent tunnel (`smeg/paths/diagnosis`). The most telling come first."""
+    """What a test handshake has shown about a tunnel that does not answer. The most specific come first."""
 
     PORT_CLOSED = auto()
     """This node's packets do not arrive at a peer, although they reach another member."""
@@ -79,8 +78,9 @@ class Cause(Enum):
     REFUSED = auto()
     """WireGuard does not accept the handshake, although the clocks agree."""
     ANSWERED = auto()
+    """The test handshake has succeeded."""
     UNWATCHED = auto()
-    """One end lacks the capability NET_RAW."""
+    """One end cannot see arriving packets, because it lacks the capability NET_RAW."""
     NO_REPORT = auto()
 
 
@@ -95,9 +95,9 @@ NO_AGREEMENT = Agreement()
 class PathState(Struct, frozen=True):
     agreement: Agreement = NO_AGREEMENT
     own_tcp: Endpoint | None = None
-    """The local endpoint of the tunnel by TCP that this node has begun."""
+    """The local endpoint of the tunnel over TCP that this node has initiated."""
     served_tcp: Endpoint | None = None
-    """The local endpoint of the tunnel by TCP that the member has begun."""
+    """The same for one that the member has initiated."""
     silence: Silence | None = None
     """Set while the member does not answer without a relay."""
     is_silent_through_relay: bool = False

@@ -1,6 +1,6 @@
-"""The round-trip time of a link, and how long to wait for an answer over it.
+"""Holds the RTT of a link, and derives timeouts from it.
 
-The estimate is that of TCP (RFC 6298), which the kernel keeps for every connection.
+The estimate is TCP's SRTT and RTTVAR (RFC 6298), which the kernel keeps for every connection.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 MIN_RTO = 0.2
-"""Seconds after which TCP sends a packet again, at least (Linux's TCP_RTO_MIN)."""
+"""The shortest retransmission timeout of TCP in seconds (Linux's TCP_RTO_MIN)."""
 
 
 class RoundTrip(Struct, frozen=True):
@@ -19,7 +19,7 @@ class RoundTrip(Struct, frozen=True):
 
     @property
     def response_time(self) -> float:
-        """Seconds within which an answer comes, if nothing is lost."""
+        """Seconds within which a response comes, if nothing is lost."""
         return self.smoothed + 2 * self.variation
 
     def time_for(self, exchanges: int) -> float:
