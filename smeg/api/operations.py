@@ -16,6 +16,8 @@ from smeg.commands.catalogue import COMMANDS
 from smeg.commands.checking import fields_of
 from smeg.commands.declaration import A, Command, Http, R
 
+T = TypeVar("T")
+Function = Callable[[Daemon, A], T]
 F = TypeVar("F", bound=Callable[..., object])
 
 
@@ -29,7 +31,7 @@ def declared_operations() -> APIRouter:
     return router
 
 
-def _forwarder(command: Command[A, R]) -> Callable[[Daemon, A], R]:
+def _forwarder(command: Command[A, R]) -> Function[A, R]:
     return lambda daemon, arguments: daemon.ask(command(arguments))
 
 

@@ -64,7 +64,6 @@ class OldMesh(BaseModel):
 class OldMade(BaseModel):
     meshid: str
     notes: list[str] | None = Field(None, description="Settings in the request that were not used.")
-    """The response field `notes`, which lists the ignored settings. An empty dict if there are none."""
 
 
 class OldJoined(BaseModel):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from smeg.commands.declaration import Ask
-from smeg.commands.node import STATUS, Status
+from smeg.commands.node import STATUS
 from smeg.commands.rules import RULES
 from smeg.errors import Problem
 from smeg.steps.polling import poll_for
@@ -30,14 +30,10 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
         if (rules.get("highest") or rules["version"]) < version:
             continue
         state = next((row["state"] for row in rules.get("members", []) if row["node"] == status["node"]), None)
-        problem = _problem_in(status)
+        failures = (row for row in status.get("problems", []) if row["code"] in _LOAD_FAILURE_CODES)
+        problem = next((Problem(row["code"], row["message"], row["hint"]) for row in failures), None)
         if problem is None and (state == "enforced" or rules["text"] is None):
             return None
         if problem is not None and time.monotonic() - began > STALE_PROBLEM_SECONDS:
             return problem
     return _TIMED_OUT
-
-
-def _problem_in(status: Status) -> Problem | None:
-    rows = (row for row in status.get("problems", []) if row["code"] in _LOAD_FAILURE_CODES)
-    return next((Problem(row["code"], row["message"], row["hint"]) for row in rows), None)

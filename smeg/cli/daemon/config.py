@@ -19,13 +19,7 @@ from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_file
 from smeg.edges.system.hook_run import check_trusted
 from smeg.edges.system.user_files import PUBLIC, new_file, read_text
 from smeg.errors import LocalError
-from smeg.steps.configuring import (
-    CheckedConfiguration,
-    check_config_text,
-    default_config,
-    default_config_file,
-    load_config,
-)
+from smeg.steps import configuring
 
 
 @click.group()
@@ -39,7 +33,7 @@ def config() -> None:
 @with_settings
 def init(settings: CliSettings, output: Path | None) -> None:
     """Print a configuration file that explains every setting."""
-    text = commented(default_config())
+    text = commented(configuring.default_config())
     if output is None:
         settings.show_text("configuration", text)
         return
@@ -60,8 +54,8 @@ def check(settings: CliSettings, file: str | None) -> int:
     format of smegmesh's predecessor is converted: the command prints the new file, explains each change, and exits with
     status 3.
     """
-    name = file or str(default_config_file())
-    result = check_config_text(read_text(name), name, known_meshes(settings.control_socket))
+    name = file or str(configuring.default_config_file())
+    result = configuring.check_config_text(read_text(name), name, known_meshes(settings.control_socket))
     if result["predecessor"]:
         settings.show({"file": name, **result}, lambda _: _show_translation(result))
         return UNHEALTHY
@@ -82,8 +76,8 @@ def _permission_notes(file: Path) -> list[str]:
 
 def check_startable(file: Path | None = None) -> None:
     """Raise `LocalError` if smeg-node would refuse to start with a configuration file (None: the default one)."""
-    path = file or default_config_file()
-    config = load_config(file)
+    path = file or configuring.default_config_file()
+    config = configuring.load_config(file)
     if belongs_to_daemon(config.state_dir):
         refuse_exposed_files(config, str(path))
     if config.hooks.any and path.exists():
@@ -98,7 +92,7 @@ def _show_valid(name: str, non_defaults: Mapping[str, str], notes: Iterable[str]
     report("done", f"{name} is valid" + ("" if non_defaults else ", and uses only defaults"))
 
 
-def _show_translation(result: CheckedConfiguration) -> None:
+def _show_translation(result: configuring.CheckedConfiguration) -> None:
     show_rows(result["keys"], {"LINE": "line", "KEY": "key", "WAS": "value", "NOW": "now", "WHY": "why"})
     click.echo(f"\n# The new configuration:\n{result['configuration']}", nl=False)
     report("hint", "this file is for the predecessor of smegmesh: save the lines above as a new file, and check that")

@@ -4,7 +4,6 @@ hops of a packet, or the access rule that allows a connection)."""
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
 
 import click
 
@@ -27,7 +26,6 @@ from smeg.commands.routes import (
     ROUTES,
     WHY,
     InterfacePlan,
-    OfferRow,
     PeerRow,
     RouteList,
     RouteRow,
@@ -52,7 +50,7 @@ def show_routes(result: RouteList) -> None:
         "MESH": "mesh",
         "PREFIX": "prefix",
         "VIA": "via",
-        "PATH": _mesh_path,
+        "PATH": lambda row: _chain(row.get("path")),
         "BRIDGES": lambda row: _chain(row.get("bridges")),
         "STATE": "state",
         "PARTS": "parts",
@@ -63,13 +61,10 @@ def show_routes(result: RouteList) -> None:
 
 def show_advertised(result: RouteList) -> None:
     if rows := result.get("offers", []):
-        show_rows(rows, {"INTO": "mesh", "PREFIX": "prefix", "THROUGH": _mesh_path, "BEHIND": "behind"})
+        columns = {"INTO": "mesh", "PREFIX": "prefix"}
+        show_rows(rows, {**columns, "THROUGH": lambda row: _chain(row.get("path")), "BEHIND": "behind"})
     else:
         click.echo("this node advertises nothing", err=True)
-
-
-def _mesh_path(row: RouteRow | OfferRow) -> str:
-    return _chain(row.get("path"))
 
 
 def _chain(names: list[str] | None) -> str:
@@ -175,7 +170,7 @@ def _show_path_details(result: Trace) -> None:
     show_fields([(name, value) for name, value in path_fields(result).items() if value])
     if rows := result.get("endpoints", []):
         click.echo()
-        columns: dict[str, Cell[Mapping[str, object]]] = {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result"}
+        columns = {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result"}
         show_rows(rows, {**columns, "WHEN": lambda row: ago(row.get("age"))})
 
 

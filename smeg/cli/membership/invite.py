@@ -26,8 +26,6 @@ from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.notation import duration_text
 from smeg.steps.inviting import CODE_SECONDS, new_code, new_token_with_id, private_address_note, tokens_of
 
-_CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
-
 
 @click.command()
 @mesh_argument
@@ -82,7 +80,8 @@ def invite(
     if as_code:
         sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
         if any(source is not ParameterSource.DEFAULT for source in sources):
-            raise click.UsageError(_CODE_EXCLUDES)
+            message = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
+            raise click.UsageError(message)
         _create_and_show_code(settings, admission, qr)
         return
     if qr:

@@ -123,11 +123,8 @@ def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
     try:
         key = Secret(as_owner(path, lambda: read_secret(path).reveal(), bytes))
     except (LocalError, OSError) as error:
-        raise LocalError("key-unreadable", f"cannot read {path}: {_reason(error)}", hint) from None
+        reason = error.problem.message if isinstance(error, LocalError) else error.strerror or str(error)
+        raise LocalError("key-unreadable", f"cannot read {path}: {reason}", hint) from None
     if wireguard_text(x25519_public(key)) != plan.get("public_key"):
         raise LocalError("key-unreadable", f"the key in {path} does not belong to this interface", hint)
     return wireguard_text(key.reveal())
-
-
-def _reason(error: LocalError | OSError) -> str:
-    return error.problem.message if isinstance(error, LocalError) else error.strerror or str(error)

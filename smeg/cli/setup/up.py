@@ -310,9 +310,8 @@ def _show_result(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> Non
         report("hint", sanitise(hint))
     for mesh_left in result["left"]:
         keys = f"; its keys are kept in {mesh_left['keys']}" if mesh_left.get("keys") else ""
-        report(
-            "hint", sanitise(f"this machine has left another mesh called {mesh_left['name']}, which was empty{keys}")
-        )
+        hint = f"this machine has left another mesh called {mesh_left['name']}, which was empty{keys}"
+        report("hint", sanitise(hint))
     for mesh_id in result["alone"]:
         leave = f"smeg-cli leave-mesh {mesh_id[:SHORT_ID_LENGTH]}"
         report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
