@@ -129,7 +129,7 @@ class InterfaceController:
         return [*failure, *self._endpoint_problems, *self._monitor.port.problems]
 
     def open(self, now: float) -> list[Message]:
-        """Create the interface, or adopt the one that an earlier daemon has left."""
+        """Create the interface, or adopt the one that the previous daemon has left."""
         interface = self._interface
         try:
             backend, state = interface.open()

@@ -56,20 +56,14 @@ class DeviceTunnels:
 
     def update(self, stats: Mapping[bytes, PeerStats], now: float) -> list[m.DevicesSeen]:
         """Look at fresh counters. Returns a report if anything has changed."""
-        standby = {key: generation for key, generation in self._served.standby.items() if key in stats}
-        stale = {
-            key
-            for key, generation in standby.items()
-            if self._standby.get(key) != generation and has_session(stats[key])
-        }
+        standby = {key: gen for key, gen in self._served.standby.items() if key in stats}
+        stale = {key for key, gen in standby.items() if self._standby.get(key) != gen and has_session(stats[key])}
         received = {key: 0 if key in stale else stats[key].received for key in standby}
         if stale or any(count > self._received.get(key, 0) for key, count in received.items()):
             self._handshake_until = now + HANDSHAKE_SECONDS
         self._end_sessions({key: stats[key] for key in sorted(stale)}, now)
         self._standby, self._received = self._served.standby, received
-        switched = {
-            key: generation for key, generation in standby.items() if key not in stale and has_session(stats[key])
-        }
+        switched = {key: gen for key, gen in standby.items() if key not in stale and has_session(stats[key])}
         before, self._seen = self._seen, m.DevicesSeen(self._seen.mesh, self._handshakes(stats), switched)
         return [] if self._seen == before else [self._seen]
 

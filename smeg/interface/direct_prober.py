@@ -70,5 +70,5 @@ class DirectProber:
         planner, planned = self._planner, self._interface.planned
         new = planner.wireguard_keys(planner.view.direct_candidates.keys() - self._dialled).values()
         self._dialled = set(planner.view.direct_candidates)
-        if planner.is_client():
+        if planner.view.is_client:
             self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)

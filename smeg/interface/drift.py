@@ -40,9 +40,7 @@ class FormerRelays:
         self, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], now: float
     ) -> dict[bytes, Endpoint]:
         """The tunnels that send to their former relay again, each with the correct endpoint."""
-        drifted = {
-            key: relay for key, (relay, _) in self._relays.items() if key in stats and stats[key].endpoint == relay
-        }
+        drifted = {key: at for key, (at, _) in self._relays.items() if key in stats and stats[key].endpoint == at}
         self._relays = {key: (relay, until) for key, (relay, until) in self._relays.items() if now < until}
         correct = {key: planned[key].endpoint for key in drifted if key in planned}
         return {key: endpoint for key, endpoint in correct.items() if endpoint is not None and endpoint != drifted[key]}

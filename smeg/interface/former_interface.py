@@ -100,7 +100,7 @@ class FormerInterface:
             self._apply(now)
 
     def close(self) -> None:
-        """Remove the interface, even if only an earlier daemon has opened it."""
+        """Remove the interface, even if only the previous daemon has opened it."""
         interface = self._interface
         if interface is None:
             return

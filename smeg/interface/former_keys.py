@@ -18,7 +18,7 @@ from smeg.replacing import replace
 
 
 def with_valid_former_key(members: Members, wall: int) -> frozenset[NodeKey]:
-    """`wall`: seconds since 1970."""
+    """The members whose former key has not expired at `wall`, in seconds since 1970."""
     return frozenset(
         key for key in members.rekeyed if (former := members[key].certified.former) is not None and former.until > wall
     )

@@ -64,12 +64,7 @@ class InterfaceModel:
                 case SetInterface(listen_port, mtu):
                     port = listen_port or self._state.listen_port
                     self._state = replace(
-                        self._state,
-                        listen_port=port,
-                        mtu=mtu,
-                        up=True,
-                        fwmark=DIRECT_MARK,
-                        has_misplaced_routes=False,
+                        self._state, listen_port=port, mtu=mtu, up=True, fwmark=DIRECT_MARK, has_misplaced_routes=False
                     )
                 case AddAddress(address):
                     self._addresses.add(address)

@@ -194,9 +194,6 @@ class InterfacePlanner:
 
     # Queries about the last plan.
 
-    def is_client(self) -> bool:
-        return self.view.is_client
-
     def wireguard_keys(self, members: Iterable[NodeKey]) -> dict[NodeKey, bytes]:
         """The WireGuard key of each of these nodes that is a member."""
         table = self.view.members.table

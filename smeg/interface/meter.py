@@ -71,7 +71,7 @@ class PathMeter:
         self._paths = MeasuredPaths()
         self._member_mtus: Mapping[NodeKey, int] = {}
         self._route_mtus: Mapping[tuple[Table, IPv6Network], int] | None = None
-        """The MTUs that the routes were given last. None if they may still have those of an earlier daemon."""
+        """The MTUs that the routes were given last. None if they may still have those of the previous daemon."""
         self._ipv4_mtus: tuple[tuple[IPv4Network, int], ...] = ()
         self._devices: Collection[Route] = ()
         self._mesh = planner.view.mesh

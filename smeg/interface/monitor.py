@@ -99,7 +99,7 @@ class TunnelMonitor:
         self._moved_at: float | None = None
         self._outdated = OutdatedEvidence()
         self._udp_restored: frozenset[NodeKey] = frozenset()
-        """Members that are reached by TCP, although UDP works again."""
+        """Members that are reached over TCP, although UDP works again."""
         self._detoured: set[NodeKey] = set()
         """The peers that are reached through a third one by agreement."""
         self._down: frozenset[NodeKey] = frozenset()
@@ -129,7 +129,7 @@ class TunnelMonitor:
             case m.TcpTunnels():
                 self._paths_changed(now)
                 self._leave_closed_ports(message)
-                # A member may have begun to send its packets by TCP.
+                # A member may have begun to send its packets over TCP.
                 self.poll_soon(now)
             case m.LivenessChanged():
                 if (self._down - message.down) & self._reports.seen.silent.keys():
@@ -217,7 +217,7 @@ class TunnelMonitor:
         self._searches.set_peers(self._interface.planned, relayed)
         self.port.set_relayed(relayed)
         self._prober.update(now)
-        if is_new or (not self._reports.has_reported_traffic and planner.is_client()):
+        if is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
         elif self.handshakes.former_relays.is_monitored:

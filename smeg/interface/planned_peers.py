@@ -73,9 +73,7 @@ class PlannedPeers:
         affected |= changed_keys(self._routed, routed)
         self._routed = routed
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
-        addresses = {
-            member.key: [host_prefix(member.address)] for member in neighbours if member.key in self._next_hops
-        }
+        addresses = {each.key: [host_prefix(each.address)] for each in neighbours if each.key in self._next_hops}
         peers = member_peers(view, self.hops, neighbours, (addresses, routed), choose)
         self._peers = self._peers.change({**dict.fromkeys(gone), **peers})
         return with_other_peers(view, self.hops, self._peers, tables)

@@ -57,7 +57,7 @@ class TunnelReports:
             tunnel = stats.get(view.members[key].certified.wireguard)
             tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.accepted.get(key, 0))
             if tunnel is not None and tunnel.endpoint == tcp_endpoint:
-                # The member has begun to send by TCP, which needs no relay.
+                # The member has begun to send over TCP, which needs no relay.
                 self._endpoints.pin(view.members[key], tcp_endpoint)
             else:
                 silent[key] = last.silent.get(key) or m.Silence(now, ())
@@ -88,7 +88,7 @@ class TunnelReports:
     def publish_traffic(self, active: frozenset[NodeKey]) -> list[Message]:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""
         view = self._planner.view
-        negotiates = self._planner.is_client() or view.direct_candidates or view.agreed_hops
+        negotiates = self._planner.view.is_client or view.direct_candidates or view.agreed_hops
         if not negotiates or (not active and self.has_reported_traffic):
             return []
         self.has_reported_traffic = True

@@ -105,9 +105,9 @@ class AntiEntropy:
 
     def report(self, now: float) -> list[Message]:
         """Report which of the live monitored members have the same replica."""
-        living = frozenset(key for key in self._probes.monitored if key not in self._states.offline)
-        agreeing = frozenset(key for key in living if self._has_same_root(key, now))
-        return [m.ReplicasCompared(self._recipients.mesh, self.root, agreeing, living - agreeing)]
+        online = frozenset(key for key in self._probes.monitored if key not in self._states.offline)
+        agreeing = frozenset(key for key in online if self._has_same_root(key, now))
+        return [m.ReplicasCompared(self._recipients.mesh, self.root, agreeing, online - agreeing)]
 
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
         # Over a metered link the next heartbeat may take a minute, so an older one counts.

@@ -69,7 +69,7 @@ class HiddenMembers:
         self._asks_until: float | None = None
         """None until this node has the documents of the mesh."""
         self._asked: set[NodeKey] = set()
-        self._answers = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_ASKERS)
+        self._reply_limits = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_ASKERS)
 
     # Hiding.
 
@@ -99,8 +99,8 @@ class HiddenMembers:
         self._dial_at = schedule.now + DIAL_INTERVAL_SECONDS
         members = self._recipients.members
         peers = [key for key in self._pruned_since if key in self.hidden and members.rings.is_peer(key)]
-        living = len(members) - len(self._states.offline)
-        if self._recipients.is_metered or self._random.random() * living >= DIALLING_NODES * len(peers):
+        online = len(members) - len(self._states.offline)
+        if self._recipients.is_metered or self._random.random() * online >= DIALLING_NODES * len(peers):
             return []
         return [self._recipients.send(self._random.choice(peers), self._refresh.history())] if peers else []
 
@@ -132,7 +132,7 @@ class HiddenMembers:
         """Handle a `LONG_DEAD` request, which has no items, or a reply. Raises `RemoteError`."""
         if any(len(item) != _ENTRY.size for item in items):
             raise RemoteError("malformed", "the list of dead members cannot be read")
-        if not items and self._pruned_since and self._answers.take(sender, now):
+        if not items and self._pruned_since and self._reply_limits.take(sender, now):
             entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
             return [
                 self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)

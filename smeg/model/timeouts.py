@@ -156,7 +156,7 @@ class GracePeriods:
             self.for_all_until = max(self.for_all_until, now + ARRIVAL_GRACE)
 
     def ends_at(self, key: NodeKey, now: float, *, is_orphan: bool = False) -> float:
-        return max(now + ORPHAN_GRACE * is_orphan, self.start_ends_at(key), self._until.get(key, now))
+        return max(now + ORPHAN_GRACE if is_orphan else now, self.start_ends_at(key), self._until.get(key, now))
 
     def start_ends_at(self, key: NodeKey) -> float:
         return -inf if key[:PREFIX_BYTES] in self._pruned_before else self.for_all_until

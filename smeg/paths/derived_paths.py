@@ -52,7 +52,8 @@ class DerivedPaths:
         if own.role is not Role.CLIENT:
             for key, hop in agreed.items():
                 if key != hop and self._gets_packets(key) and self._gets_packets(hop):
-                    (self._decrypting_detours if hop in members.decrypting_relays else self._detours)[key] = hop
+                    detours = self._decrypting_detours if hop in members.decrypting_relays else self._detours
+                    detours[key] = hop
 
     @property
     def needs_full_plan(self) -> bool:
@@ -67,7 +68,8 @@ class DerivedPaths:
         hops, decrypted = self.hops_to(self._members.table), self.relays.decrypted_members()
         if not decrypted:
             return hops
-        kept_open = self._dialled | self._paths_to_clients(self._members.rings.clients)[0]
+        served, _ = self._paths_to_clients(self._members.rings.clients)
+        kept_open = self._dialled | served
         return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
 
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:

@@ -4,7 +4,7 @@ Every node derives the same relays from the members and their liveness. The firs
 its relay for as long as that peer is alive. Otherwise consistent hashing picks the relay (`Rings.preferred_peers`).
 
 So failover needs no negotiation. When a relay is pruned, `relays_of` returns the former standby on every node, and the
-client already has an open tunnel with that. `smeg/interface/handshakes.py` restarts the relayed tunnels, because the
+client already has an open tunnel with it. `smeg/interface/handshakes.py` restarts the relayed tunnels, because the
 new relay does not know their sessions. `RelayChoice` then publishes the new relay, so the client does not flap back.
 
 A client also leaves a live relay whose tunnel does not answer. If it sends nothing itself, it learns that from the
@@ -44,7 +44,7 @@ class ClientRelays(Struct, frozen=True):
     standby: NodeKey | None
     """Its tunnel carries nothing until the relay fails."""
     direct: frozenset[NodeKey]
-    """The peers that the client's record names in addition to its relay."""
+    """The peers that the client's record lists in addition to its relay."""
     restarting: frozenset[NodeKey] = frozenset()
     """The peers that would be among these if their daemons were not down. Their tunnels still carry their own packets,
     which a change of path would lose."""
@@ -97,7 +97,7 @@ class Relays:
         self._unable = pruned | down if down and self._leaves_peers(pruned | down) else pruned
         avoided = self._unable | members.decrypting_relays if members.decrypting_relays else self._unable
         self.avoided = avoided if self._leaves_peers(avoided) else self._unable
-        """The members that relay for nobody, or only for clients that name them."""
+        """The members that relay for nobody, or only for clients whose records list them."""
         self.is_short_of_peers = not self._leaves_peers(avoided | down if down else avoided)
         """Whether every peer is dead, is down, or has to decrypt."""
 
@@ -137,7 +137,7 @@ class RelayChoice:
     more preferred peer has been alive for `RETURN_AFTER`."""
 
     def __init__(self, own: NodeKey, relay: NodeKey | None = None) -> None:
-        """`relay` is the one that the last record named."""
+        """`relay` is the one that the last record listed."""
         self._own = own
         self.relay = relay
         self._better: tuple[NodeKey, float] | None = None
@@ -177,11 +177,10 @@ class RelayChoice:
             self._better = None
             if lag and not schedule.is_due(self._chosen[1] + relay_move_delay(lag)):
                 return
+            # An unfit relay is still better than a silent one.
             answering = self._neighbours(members, pruned) - silent
-            candidates = answering - unfit
-            if not candidates and self.relay in silent:
-                candidates = answering
-            self.relay = min(candidates, default=self.relay)
+            fallback = answering if self.relay in silent else ()
+            self.relay = min(answering - unfit or fallback, default=self.relay)
         if self.relay in silent:
             self._search(members, pruned | down, silent, schedule)
             return

@@ -71,7 +71,7 @@ class View(Struct, frozen=True, dict=True):
 
     @cached_property
     def by_tcp(self) -> Mapping[NodeKey, Endpoint]:
-        """The local endpoint of each member to which this node sends by TCP."""
+        """The local endpoint of each member to which this node sends over TCP."""
         return {key: state.chosen_tcp for key, state in self.states.items() if state.chosen_tcp is not None}
 
     @cached_property

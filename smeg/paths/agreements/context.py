@@ -244,7 +244,7 @@ class PathContext:
             # The last poll may still show the private endpoint that this node had planned.
             return True
         if author.role is not Role.CLIENT:
-            # The member may have begun to send by TCP just now.
+            # The member may have begun to send over TCP just now.
             return author.key in self.tcp.accepted and not self.reaches(author.key)
         return self.endpoint_of(author.key) is None
 

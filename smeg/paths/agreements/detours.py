@@ -90,7 +90,7 @@ class Detours:
         self._detours: dict[NodeKey, Detour] = {}
         """The peers whose packets take a detour, or should."""
         self._by_tcp: frozenset[NodeKey] = frozenset()
-        """The peers that are reached by TCP and can relay."""
+        """The peers that are reached over TCP and can relay."""
 
     def hops(self) -> dict[NodeKey, NodeKey]:
         return {key: detour.relay for key, detour in sorted(self._detours.items()) if detour.relay is not None}

@@ -77,7 +77,7 @@ class KeyNegotiator:
         self._rate_limit = TokenBucket(REQUEST_RATE, REQUEST_BURST)
         self._applied: m.PresharedApplied | None = None
         self._inherited: Mapping[bytes, Secret] = {}
-        """The keys that an earlier daemon has left on the interface. Kept until the members are known."""
+        """The keys that the previous daemon has left on the interface. Kept until the members are known."""
         self._silent_since: dict[NodeKey, float] = {}
         """The members whose tunnels do not complete a handshake, directly or through a relay."""
         self._early: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}

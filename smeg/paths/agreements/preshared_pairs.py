@@ -38,7 +38,7 @@ class Pair(Struct):
     new: Secret | None = None
     """A key that both ends know and neither uses yet."""
     since: float | None = None
-    """When the two agreed on `key`. None if there is no key, or if an earlier daemon agreed on it."""
+    """When the two agreed on `key`. None if there is no key, or if the previous daemon agreed on it."""
     protected_since: float | None = None
     """Since when there has been a key without interruption."""
     no_key_reason: NoKeyReason | None = None

@@ -37,9 +37,9 @@ class SilentClients:
         """Send a message to each live client, and each relayed member, that does not answer."""
         context, before = self._context, self._notified
         # A direct path that fails says nothing about the client's relays.
-        served = {key for key in context.silent if (via := context.client_relays(key)) and context.own in via.all()}
-        served.update(filter(context.waits_for, context.silent.keys() - context.down))
-        silent = (served | context.silent_through_relay) - context.pruned
+        clients = {key for key in context.silent if (via := context.client_relays(key)) and context.own in via.all()}
+        behind_nat = set(filter(context.waits_for, context.silent.keys() - context.down))
+        silent = (clients | behind_nat | context.silent_through_relay) - context.pruned
         self._notified = {key for key in silent if key in context.members}
         self._repeats.reset(*(before - self._notified))
         out: list[Message] = []

@@ -42,7 +42,7 @@ REQUEST_TIMEOUT = 2.0
 HANDSHAKE_TIMEOUT = 8.0
 """Seconds that a tunnel has for a handshake, or to answer again after it fell silent."""
 NEXT_TUNNEL_AFTER = 5.0
-"""Seconds between two tunnels by TCP, because the first may lead to all other members."""
+"""Seconds between two tunnels over TCP, because the first may lead to all other members."""
 PAUSE = 5.0
 """Seconds before a peer is asked again after a failure. This time doubles with each failure."""
 LONGEST_PAUSE = 600.0
@@ -147,13 +147,13 @@ class TcpFallback:
         # of them, and so meet there.
         one_is_enough = self._initiated and not self._is_client()
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
-        messages = [
-            context.new_message(Kind.TCP, key, b"" if key in context.silent or context.is_decrypted(key) else SMALL)
-            for key in chosen
-        ]
-        for message in messages:
-            self._step_with_request(message.to, Event.ASKED_FOR_TCP, message)
-        return [context.send(message.to, message) for message in messages]
+        return [self._request(key) for key in chosen]
+
+    def _request(self, key: NodeKey) -> Message:
+        is_mtu_low = key not in self._context.silent and not self._context.is_decrypted(key)
+        message = self._context.new_message(Kind.TCP, key, SMALL if is_mtu_low else b"")
+        self._step_with_request(key, Event.ASKED_FOR_TCP, message)
+        return self._context.send(key, message)
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Another node asks for its packets to this one to go over TCP."""
@@ -231,12 +231,13 @@ class TcpFallback:
         return any(context.members[peer].record.diallable for peer in live_peers)
 
     def _asks_at(self, key: NodeKey) -> float:
-        """The time from which a tunnel by TCP may be asked for."""
+        """The time from which a tunnel over TCP may be asked for."""
         paused_until = self._pauses.until(key)
         # A node that dials no member directly may have only members behind NAT, whose own handshakes come later.
         is_urgent = self._context.udp_blocked and not self._context.has_dialled_only_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until
         longest = min(DELAY + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_DELAY)
+        # The first random delay for each peer is kept, so that the deadline does not move.
         delay = self._delays.setdefault(key, self._random.uniform(DELAY, longest))
         return max(paused_until, self._context.silent_since(key) + delay)

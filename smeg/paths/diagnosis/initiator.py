@@ -91,7 +91,7 @@ class Initiator:
     def set_troubled(self, troubled: Mapping[NodeKey, bool], now: float) -> None:
         """These tunnels are troubled, each with whether it is stuck. The first ones are the most important."""
         for key in [key for key, each in self._troubles.items() if troubled.get(key) and not each.is_stuck]:
-            # The earlier tests were about the direct path, and the member may have died since.
+            # The earlier tests were about the direct path, and the member may have failed since.
             self.reset(key)
         with_other_path = [key for key, is_stuck in troubled.items() if not is_stuck]
         left_out = set(with_other_path[MAX_WITH_OTHER_PATH:])

@@ -115,7 +115,7 @@ class UdpTests:
         return inf if self._awaited_since is None else self._awaited_since + ANSWER_TIMEOUT + self._margin.least
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
-        """These members are reached by TCP now."""
+        """These members are reached over TCP now."""
         before, self._by_tcp = self._by_tcp, frozenset(members)
         for key in self._retries.keys() - (before & self._by_tcp):
             answered_at = self._retries[key].answered_at
@@ -130,7 +130,7 @@ class UdpTests:
                 self._retries[key] = _UdpRetry(now + interval, interval, failures=failed.failures)
 
     def forget_failures(self, members: Container[NodeKey], now: float) -> None:
-        """Earlier returns to UDP no longer count for these members. Those that are reached by TCP are tested soon."""
+        """Earlier returns to UDP no longer count for these members. Those that are reached over TCP are tested soon."""
         for key in [key for key in self._retries if key in members]:
             retry = self._retries.pop(key)
             if key in self._by_tcp:
@@ -140,7 +140,7 @@ class UdpTests:
         self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
     ) -> dict[NodeKey, bytes]:
         """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
-        # Direct paths that have never worked say nothing about UDP, and neither do tunnels by TCP.
+        # Direct paths that have never worked say nothing about UDP, and neither do tunnels over TCP.
         unproven = {key for key in view.direct_candidates if view.agreed_hops.get(key) != key}
         ignored = (view.members.get(key) for key in unproven | self._by_tcp)
         silent = silent - {member.certified.wireguard for member in ignored if member is not None}
@@ -237,7 +237,7 @@ class UdpTests:
 
     @property
     def answering_by_udp(self) -> frozenset[NodeKey]:
-        """Members that are reached by TCP, although their WireGuard answers small packets by UDP."""
+        """Members that are reached over TCP, although their WireGuard answers small packets by UDP."""
         return frozenset(key for key in self._by_tcp if self._retries[key].answered_at is not None)
 
     def next_poll(self) -> float:
