@@ -25,7 +25,7 @@ from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
-from smeg.liveness.beat import BEAT_BYTES
+from smeg.liveness.heartbeat import BEAT_BYTES
 from smeg.liveness.member_rtts import SLOW
 from smeg.messages import Channel
 from smeg.model.tunnels.round_trip import RoundTrip

@@ -107,7 +107,7 @@ class Diagnoser:
             elif isinstance(step, steps.Question):
                 arrived = self._port.arrived_initiations if self._port.is_usable else None
                 if (report := self._responder.finish(member, step, stats, arrived, now)) is not None:
-                    self._interface.reset_peers([member.certified.wireguard] if report.has_forgotten else [])
+                    self._interface.reset_peers([member.certified.wireguard] if report.has_reset_peer else [])
                     yield key, report
             else:
                 self.initiator.receive_step(key, step, now)
@@ -134,5 +134,5 @@ class Diagnoser:
         is_stuck = self.initiator.is_stuck(key)
         own = Observation(test.was_sent, test.was_answered, test.is_relayed, is_stuck, blames_port, self._wall())
         self.initiator.conclude(key, diagnose(own, test.report))
-        if test.was_answered or (test.report is not None and test.report.has_forgotten):
+        if test.was_answered or (test.report is not None and test.report.has_reset_peer):
             self._searches.hurry([self._wireguard(key)], now + RETRY_AFTER_TEST)

@@ -11,8 +11,8 @@ from collections.abc import Container
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import Beat
 from smeg.liveness.dissemination import Dissemination
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients

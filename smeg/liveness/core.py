@@ -21,11 +21,11 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
 from smeg.liveness.anti_entropy import AntiEntropy
-from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
+from smeg.liveness.heartbeat import BEAT_EVERY, Beat
 from smeg.liveness.heartbeat_schedule import HeartbeatSchedule
 from smeg.liveness.hiding import ASKED_MEMBERS, HiddenMembers
 from smeg.liveness.isolation import SILENT_AFTER, Isolation

@@ -25,7 +25,7 @@ FLOOD_EVERY = 0.05
 """Seconds for which updates are collected into one message. The first is sent at once."""
 RECENT_FOR = 2.0
 """Seconds for which an update is also sent to new neighbours."""
-PARTITION_DEATHS = 8
+PARTITION_THRESHOLD = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
 """So many failure reports in an anti-entropy repair cost one unit of the work budget."""
@@ -67,7 +67,7 @@ class Dissemination:
         for member in self._damping.recently_reported(now):
             if member not in self._states.offline and not self._damping.is_held(member):
                 self._damping.refuted(member, now)
-        if len(self._states.offline) > PARTITION_DEATHS:
+        if len(self._states.offline) > PARTITION_THRESHOLD:
             self._partition_until = now + 2 * self._refresh.interval
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -120,7 +120,7 @@ class Dissemination:
         forwarded refutation may predate this node's start, and a member that is really alive refutes the report
         again."""
         report = self._early_reports.pop(update.member, None) if update.state is MemberState.ALIVE else None
-        if report is None or report is not self._states.death_reports.get(update.member):
+        if report is None or report is not self._states.failure_reports.get(update.member):
             return None
         if sender == update.member or update.epoch > report.epoch or not self._states.is_newer(update):
             return None
@@ -160,7 +160,7 @@ class Dissemination:
         if update.state is MemberState.ALIVE:
             return []
         self.alarm.count(sender, update.raw, now)
-        after_partition = len(self._states.offline) > PARTITION_DEATHS or now < self._partition_until
+        after_partition = len(self._states.offline) > PARTITION_THRESHOLD or now < self._partition_until
         # This node's answer to a later epoch refutes the update, but the newest answer may need a whole interval.
         answered = self._refresh.epoch if after_partition else self._refresh.epoch - 1
         if answered > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
@@ -176,7 +176,7 @@ class Dissemination:
         """A heartbeat has come from a member that is offline. Send it the report, and the newest epoch."""
         if not self._recipients.try_reserve_reply(member, now):
             return []
-        report = self._states.death_reports.get(member)
+        report = self._states.failure_reports.get(member)
         return [*self._send([member], [] if report is None else [report]), self._epochs.send_history(member)]
 
     # Sending.
@@ -222,11 +222,11 @@ class Dissemination:
 
     @property
     def repair_cost(self) -> float:
-        return Cost.REPAIR + min(len(self._states.death_reports) / REPORTS_PER_UNIT, RESERVE / 2)
+        return Cost.REPAIR + min(len(self._states.failure_reports) / REPORTS_PER_UNIT, RESERVE / 2)
 
     def repair(self, to: NodeKey) -> list[Message]:
         """Send all failure reports and recent answers to a member that disagrees on who is dead."""
-        reports = [*self._states.death_reports.values(), *self._states.reports_of_forgotten.values()]
+        reports = [*self._states.failure_reports.values(), *self._states.reports_of_forgotten.values()]
         return [*self._send([to], reports), self._epochs.send_history(to)]
 
     def _send(self, to: Sequence[NodeKey], updates: list[StateUpdate]) -> list[Message]:

@@ -311,8 +311,8 @@ class FailureDetector:
         if not self._are_enough(suspecting, member):
             return False
         observers = self._recent_observers(member, now)
-        died = {key for key in observers if key in self._states.offline}
-        return len(suspecting | died) >= min(QUORUM, (len(observers) + 1) // 2)
+        failed = {key for key in observers if key in self._states.offline}
+        return len(suspecting | failed) >= min(QUORUM, (len(observers) + 1) // 2)
 
     def _suspecting(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
         others = self._suspicions.confirmations(suspicion, now - self._lag_monitor.lag(now))

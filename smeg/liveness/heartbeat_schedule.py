@@ -17,7 +17,7 @@ from __future__ import annotations
 from math import ceil, remainder
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import BEAT_EVERY, METERED_EVERY
+from smeg.liveness.heartbeat import BEAT_EVERY, METERED_EVERY
 from smeg.liveness.monitored_member import STAGGER
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients

@@ -33,7 +33,7 @@ DIAL_INTERVAL_SECONDS = 10.0
 DIALLING_NODES = 2
 """Nodes that try to reach each hidden peer in an interval, on average."""
 ASKED_MEMBERS = 4
-MAX_ASKERS = 1024
+MAX_REQUESTERS = 1024
 """The most members whose requests are rate-limited."""
 ASKING_SECONDS = 60.0
 """How long after its start this node asks, and believes the answers."""
@@ -69,7 +69,7 @@ class HiddenMembers:
         self._asks_until: float | None = None
         """None until this node has the documents of the mesh."""
         self._asked: set[NodeKey] = set()
-        self._reply_limits = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_ASKERS)
+        self._reply_limits = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_REQUESTERS)
 
     # Hiding.
 

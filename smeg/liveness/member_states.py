@@ -25,7 +25,7 @@ from typing import Any
 from smeg.documents.keys import KEY_BYTES, NodeKey, interned
 from smeg.errors import RemoteError
 
-RECENT_DEATH = 30.0
+RECENT_FAILURE = 30.0
 """Seconds for which a failure counts as recent."""
 MAX_INCARNATION = 2**62
 FIRST_INCARNATION = 2**40
@@ -98,7 +98,7 @@ class MemberStates:
     def __init__(self, restart_grace: float) -> None:
         self._restart_grace = restart_grace
         self._newest: dict[NodeKey, StateUpdate] = {}
-        self.death_reports: dict[NodeKey, StateUpdate] = {}
+        self.failure_reports: dict[NodeKey, StateUpdate] = {}
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
         self._forgotten: Container[NodeKey] = ()
         self.reports_of_forgotten: dict[NodeKey, StateUpdate] = {}
@@ -132,7 +132,7 @@ class MemberStates:
 
     def long_offline(self, now: float) -> Container[NodeKey]:
         """The members that are offline, except those that failed recently."""
-        return _OfflineBefore(self._offline_since, now - RECENT_DEATH)
+        return _OfflineBefore(self._offline_since, now - RECENT_FAILURE)
 
     @property
     def next_expiry(self) -> float | None:
@@ -186,10 +186,10 @@ class MemberStates:
             self._mark_alive(update.member)
             return True
         if outdated:
-            self._clear_death(update.member)
+            self._clear_failure(update.member)
             return False
-        before = self.death_reports.get(update.member)
-        self._record_death(update, now)
+        before = self.failure_reports.get(update.member)
+        self._record_failure(update, now)
         return before is None or before.state is not update.state
 
     def prune(self, key: NodeKey, epoch: int, now: float) -> None:
@@ -203,7 +203,7 @@ class MemberStates:
         """Record that a member has answered an epoch. Returns whether that brings it back online."""
         if key not in self.offline or epoch <= self._pruned_in_epoch.get(key, -1):
             return False
-        if key in self.death_reports and epoch <= self.death_reports[key].last_epoch_alive:
+        if key in self.failure_reports and epoch <= self.failure_reports[key].last_epoch_alive:
             return False
         self._mark_alive(key)
         return True
@@ -236,12 +236,12 @@ class MemberStates:
             self.reports_of_forgotten[update.member] = update
             self.digest ^= update.digest()
 
-    def _record_death(self, update: StateUpdate, now: float) -> None:
+    def _record_failure(self, update: StateUpdate, now: float) -> None:
         key = update.member
-        before = self.death_reports.get(key)
+        before = self.failure_reports.get(key)
         was_offline = key in self.offline
         was_down = self.is_down(key)
-        self.death_reports[key] = update
+        self.failure_reports[key] = update
         self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
         host_is_back = before is not None and before.state is MemberState.DEAD and key not in self._pruned_in_epoch
         if self.would_prune(update):
@@ -255,12 +255,12 @@ class MemberStates:
 
     def _mark_alive(self, key: NodeKey) -> None:
         self._pruned_in_epoch.pop(key, None)
-        self._clear_death(key)
+        self._clear_failure(key)
 
-    def _clear_death(self, key: NodeKey) -> None:
+    def _clear_failure(self, key: NodeKey) -> None:
         """The member stays pruned if the refresh has pruned it."""
-        if key in self.death_reports:
-            self.digest ^= self.death_reports.pop(key).digest()
+        if key in self.failure_reports:
+            self.digest ^= self.failure_reports.pop(key).digest()
         was_down = self._down_until.pop(key, None) is not None
         is_back = key not in self._pruned_in_epoch and self._offline_since.pop(key, None) is not None
         if was_down or is_back:

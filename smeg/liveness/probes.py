@@ -11,7 +11,7 @@ from heapq import nlargest
 from math import inf
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import METERED_EVERY
+from smeg.liveness.heartbeat import METERED_EVERY
 from smeg.liveness.local_health import CONTROL_PINGS
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.monitored_member import (

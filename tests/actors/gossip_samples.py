@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.wire import PayloadKind, pack
 from tests.helpers.builders import MadeMesh
 

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 from actors.gossip.heartbeats import HEARTBEAT, MAX_READS_PER_SECOND, PAUSE_SECONDS, UdpHeartbeats
 from smeg import messages as m
 from smeg.edges.gossip.sealed_beats import mesh_hash, seal
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.membership.address_book import AddressBook
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port

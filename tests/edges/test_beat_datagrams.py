@@ -27,7 +27,7 @@ from smeg.edges.gossip.beat_datagrams import (
 from smeg.edges.gossip.lost_beats import PINGS_UNTIL_FALLBACK
 from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_BEATS, mesh_hash, seal, unseal
 from smeg.errors import RemoteError
-from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port

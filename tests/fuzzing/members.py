@@ -11,7 +11,7 @@ from smeg.documents.keys import SIGNATURE_BYTES, sign
 from smeg.documents.verifier import Verifier
 from smeg.edges.gossip import frames
 from smeg.errors import RemoteError
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.messages import Channel
 from smeg.paths.agreements import path_messages

@@ -15,7 +15,7 @@ from smeg.edges.serving.metrics_server import MetricsServer
 from smeg.edges.underlay.nat64 import read_prefixes
 from smeg.edges.wireguard.port import split_gro_batch
 from smeg.errors import LocalError, RemoteError, SmegError
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
 from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered
 from smeg.paths.evidence.path_probes import PathProbes

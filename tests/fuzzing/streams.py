@@ -17,7 +17,7 @@ from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, seal
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, DnsServer
 from smeg.errors import RemoteError
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 from tests.edges.transports import HOST, free_port

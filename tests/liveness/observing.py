@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import Beat
 from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.membership.rings import RINGS
 from smeg.model.timeouts import NEWCOMER_GRACE

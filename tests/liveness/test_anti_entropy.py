@@ -7,7 +7,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import REPAIR_INTERVAL
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.timeouts import REPAIR_AFTER
 from smeg.wire import PayloadKind, pack

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.variations import long_cases

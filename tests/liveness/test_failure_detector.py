@@ -9,9 +9,9 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.failure_detector import RESEND_EVERY, SUSPICION_LIFETIME
+from smeg.liveness.heartbeat import BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.membership.members import Members
 from smeg.model.timeouts import NEWCOMER_GRACE

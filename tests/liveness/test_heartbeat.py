@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
-from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.monitored_member import STAGGER
 from smeg.liveness.refresh import FIRST_EPOCH, GRACE, MAX_JUMP, SILENT_EPOCHS

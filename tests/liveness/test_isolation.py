@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.isolation import EAGER_ROUNDS, LATER_PINGS, MAX_CONTACTS, PINGS, Isolation
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack

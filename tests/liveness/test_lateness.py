@@ -9,8 +9,8 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
-from smeg.liveness.beat import Beat
 from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import SILENT_EPOCHS, read
 from smeg.liveness.work_budget import BURST, Cost

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.local_health import MAX_GAP, MIN_DURATION, LocalHealth
 from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import HB, Bench, members, received

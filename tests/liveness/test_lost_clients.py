@@ -8,8 +8,8 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.liveness import isolation
 from smeg.liveness import refresh as refreshing
-from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat import BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import FEW_MONITORED
 from smeg.liveness.refresh import GRACE

@@ -8,8 +8,8 @@ from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
-from smeg.liveness.beat import Beat
 from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import Probes
 from smeg.model.timeouts import NEWCOMER_GRACE

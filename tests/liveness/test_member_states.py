@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.beat import BEAT_EVERY
 from smeg.liveness.core import UPDATE_EVERY
-from smeg.liveness.dissemination import PARTITION_DEATHS, RECENT_FOR
+from smeg.liveness.dissemination import PARTITION_THRESHOLD, RECENT_FOR
+from smeg.liveness.heartbeat import BEAT_EVERY
 from smeg.liveness.member_states import (
     FIRST_INCARNATION,
     MAX_INCARNATION,
     MAX_STEP,
-    RECENT_DEATH,
+    RECENT_FAILURE,
     MemberState,
     MemberStates,
     StateUpdate,
@@ -80,7 +80,7 @@ def test_updates_and_answers_in_any_order_and_number_give_one_result(news: list[
         one.learn(item)
     for item in data.draw(st.permutations(news * 2)):
         other.learn(item)
-    assert one.states.death_reports == other.states.death_reports
+    assert one.states.failure_reports == other.states.failure_reports
     assert one.states.digest == other.states.digest
     assert one.states.offline == other.states.offline
     assert one.states.down == other.states.down
@@ -98,7 +98,7 @@ def test_the_digest_follows_the_deaths_and_the_version_grows_with_every_change(
         learner.learn(item)
         assert (states.version > before[0]) == ((states.pruned, states.down) != before[1:])
         marks = 0
-        for update in states.death_reports.values():
+        for update in states.failure_reports.values():
             marks ^= update.digest()
         assert states.digest == marks
         assert set(states.offline) == states.pruned | states.down
@@ -198,7 +198,7 @@ def test_a_death_is_recent_for_half_a_minute() -> None:
     states = MemberStates(GRACE)
     states.merge(StateUpdate(ONE, 0, 1, MemberState.DEAD), 0.0, outdated=False)
     states.merge(StateUpdate(OTHER, 0, 1, MemberState.DEAD), 10.0, outdated=False)
-    assert [key in states.long_offline(RECENT_DEATH + 1.0) for key in (ONE, OTHER)] == [True, False]
+    assert [key in states.long_offline(RECENT_FAILURE + 1.0) for key in (ONE, OTHER)] == [True, False]
 
 
 def test_a_member_that_left_leaves_nothing_behind() -> None:
@@ -267,7 +267,7 @@ def refutations(seconds: float) -> int:
 @pytest.mark.slow
 @pytest.mark.parametrize("seconds", [*long_cases(5.0), 20.0])
 def test_a_healed_partition_causes_no_storm_of_refutations(seconds: float) -> None:
-    assert PARTITION_DEATHS < 12
+    assert PARTITION_THRESHOLD < 12
     assert refutations(seconds) < 8
 
 

@@ -11,8 +11,8 @@ import pytest
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import VERSION, Since
-from smeg.liveness.beat import METERED_EVERY
 from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat import METERED_EVERY
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.model.membership.members import Members
 from smeg.model.membership.role_reasons import METERED

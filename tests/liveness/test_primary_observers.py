@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 
-from smeg.liveness.beat import BEAT_EVERY
+from smeg.liveness.heartbeat import BEAT_EVERY
 from smeg.liveness.heartbeat_schedule import TO_ALL_EVERY, TO_ALL_FOR
 from smeg.liveness.monitored_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, MonitoredMember
 from smeg.model.membership.members import Members

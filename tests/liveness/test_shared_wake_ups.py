@@ -9,8 +9,8 @@ import pytest
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
-from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat import BEAT_EVERY, Beat
 from smeg.liveness.heartbeat_schedule import EARLY_SECONDS
 from smeg.liveness.monitored_member import FIRST_PING_AHEAD, STAGGER
 from smeg.wire import PayloadKind

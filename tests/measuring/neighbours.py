@@ -31,7 +31,7 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.tokens import Contact
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.gossip.zmq_sockets import Limits
-from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.monitored_member import PRIMARY_OBSERVERS

@@ -35,7 +35,7 @@ from smeg.documents.keys import NodeKey, Secret, x25519_public
 from smeg.edges.gossip.descriptors import own_address
 from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
 from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
-from smeg.liveness.beat import Beat
+from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.membership.clocks import time_payload
 from smeg.membership.range_digest import EMPTY
@@ -264,7 +264,7 @@ class PlayedClients:
             if beat.root != client.root:
                 self._send(client, pack(PayloadKind.ROOT_DIGEST, [client.root]), _MEMBERSHIP)
             if beat.states != client.states:
-                reports = (report.raw for report in self._known.states.death_reports.values())
+                reports = (report.raw for report in self._known.states.failure_reports.values())
                 for payload in chunks(PayloadKind.STATE_UPDATES, reports):
                     self._send(client, payload)
                 self._send_answers(client)

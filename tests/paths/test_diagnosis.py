@@ -15,7 +15,7 @@ from smeg.paths.agreements.sequence_numbers import SequenceNumbers
 from smeg.paths.diagnosis import steps
 from smeg.paths.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
 from smeg.paths.diagnosis.initiator import FIRST_TEST_AFTER, Initiator
-from smeg.paths.diagnosis.responder import FORGET_INTERVAL, Responder
+from smeg.paths.diagnosis.responder import RESET_INTERVAL, Responder
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, WALL
 from tests.paths.random_networks import started_stage
@@ -63,7 +63,7 @@ class OtherEnd:
 
     def question(self, now, asker=ASKER, index=INDEX):
         watching = self.answering.begin(asker, steps.Announcement(index, KEY), self._stats(100), now)
-        return steps.Question(index, watching.challenge, asks_to_forget=True)
+        return steps.Question(index, watching.challenge, asks_for_reset=True)
 
     def report(self, question, now, received=100, asker=ASKER):
         return self.answering.finish(asker, question, self._stats(received), {INDEX}, now)
@@ -76,21 +76,21 @@ def test_a_peer_is_forgotten_only_for_a_fresh_challenge():
     end = OtherEnd()
     recorded = end.question(0.0)
     assert end.report(replace(recorded, challenge=bytes(16)), 1.0) is None
-    assert end.report(recorded, 1.0).has_forgotten
+    assert end.report(recorded, 1.0).has_reset_peer
     end.question(60.0)
     assert end.report(recorded, 61.0) is None
 
 
 def test_a_peer_is_forgotten_at_most_once_in_ten_seconds():
     end = OtherEnd()
-    times = 0.0, FORGET_INTERVAL - 1, FORGET_INTERVAL + 0.1
-    assert [end.report(end.question(now), now).has_forgotten for now in times] == [True, False, True]
+    times = 0.0, RESET_INTERVAL - 1, RESET_INTERVAL + 0.1
+    assert [end.report(end.question(now), now).has_reset_peer for now in times] == [True, False, True]
 
 
 def test_a_peer_stays_if_wireguard_accepts_its_packets_or_another_member_asks():
     end = OtherEnd()
-    assert not end.report(end.question(0.0), 1.0, received=248).has_forgotten
-    assert not end.report(end.question(2.0, OTHER), 3.0, asker=OTHER).has_forgotten
+    assert not end.report(end.question(0.0), 1.0, received=248).has_reset_peer
+    assert not end.report(end.question(2.0, OTHER), 3.0, asker=OTHER).has_reset_peer
 
 
 def test_the_cause_for_a_direct_path_is_not_taken_for_the_cause_when_the_other_path_fails_too():

@@ -30,7 +30,7 @@ from smeg.edges.gossip.frames import count_traffic
 from smeg.edges.gossip.lost_beats import LostBeats
 from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_BEATS, key_id_of, mesh_hash, seal, unseal
 from smeg.errors import RemoteError
-from smeg.liveness.beat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import BEAT_EVERY, Beat
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, expect, pack
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from math import inf
 
-from smeg.liveness.beat import BEAT_EVERY
+from smeg.liveness.heartbeat import BEAT_EVERY
 from smeg.liveness.monitored_member import MISSED_AFTER
 from smeg.model.timeouts import member_timeout
 

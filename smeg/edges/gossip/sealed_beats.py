@@ -17,7 +17,7 @@ from hashlib import blake2b
 from hmac import compare_digest
 
 from smeg.errors import RemoteError
-from smeg.liveness.beat import BEAT_BYTES
+from smeg.liveness.heartbeat import BEAT_BYTES
 from smeg.wire import PayloadKind
 
 KEY_ID_BYTES = 4

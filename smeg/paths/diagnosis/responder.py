@@ -18,7 +18,7 @@ from smeg.rate_limits import TokenBucket, TokenBuckets
 
 WATCH_FOR = 30.0
 """Seconds within which the `Question` has to follow an `Announcement`."""
-FORGET_INTERVAL = 10.0
+RESET_INTERVAL = 10.0
 """The shortest time in seconds between two removals of one peer."""
 MEMBER_RATE, MEMBER_BURST = 0.5, 3
 """The tests that one member may announce per second, and at once."""
@@ -43,7 +43,7 @@ class Responder:
         self._wall = wall
         self._watches: dict[bytes, _Watch] = {}
         self._tests = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_INITIATORS)
-        self._removals = TokenBuckets(1 / FORGET_INTERVAL, 1, None, MAX_INITIATORS)
+        self._removals = TokenBuckets(1 / RESET_INTERVAL, 1, None, MAX_INITIATORS)
 
     def poll_awaited_indexes(self, now: float) -> frozenset[bytes]:
         """Drop the expired tests, and return the sender indexes of the others."""
@@ -79,6 +79,6 @@ class Responder:
         knows_key = watch.announcement.wireguard == key and key in stats
         # The counter starts at 0 again when a tunnel is restarted.
         has_counted = knows_key and stats[key].received not in (0, watch.received)
-        forgets = step.asks_to_forget and knows_key and not has_counted and self._removals.take(key, now)
+        resets_peer = step.asks_for_reset and knows_key and not has_counted and self._removals.take(key, now)
         has_arrived = None if arrived is None else step.index in arrived
-        return Report(step.index, has_arrived, knows_key, has_counted, forgets, max(0, self._wall()))
+        return Report(step.index, has_arrived, knows_key, has_counted, resets_peer, max(0, self._wall()))

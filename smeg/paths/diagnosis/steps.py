@@ -35,7 +35,7 @@ class Watching(_Step, frozen=True, tag=2):
 
 class Question(_Step, frozen=True, tag=3):
     challenge: Challenge
-    asks_to_forget: bool
+    asks_for_reset: bool
     """Whether WireGuard should remove the initiator and add it again, if it has accepted no packet from it."""
 
 
@@ -45,7 +45,7 @@ class Report(_Step, frozen=True, tag=4):
     knows_key: bool
     has_counted: bool
     """Whether WireGuard has accepted any packet of the initiator since the announcement."""
-    has_forgotten: bool
+    has_reset_peer: bool
     wall: Annotated[int, Meta(ge=0, le=MAX_TIME)]
     """Seconds since 1970."""
 
