@@ -45,7 +45,7 @@ def test_a_bug_is_not_hidden() -> None:
 def test_a_token_expires_that_has_had_more_users_than_a_list_can_hold(
     leaving: int, is_ended: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(invitations, "MAX_ADMITTED", 2)
+    monkeypatch.setattr(invitations, "MAX_LIST_ENTRIES", 2)
     world = started_world(5, 4)
     admin, *users = world.hosts
     admin.ask("new-mesh", name="demo")
