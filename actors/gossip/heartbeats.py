@@ -7,10 +7,10 @@ from functools import partial
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.edges.gossip.beat_datagrams import BeatDatagrams, Destination
 from smeg.edges.gossip.dial_back import Resolve
-from smeg.edges.gossip.sealed_beats import mesh_hash
+from smeg.edges.gossip.heartbeat_format import mesh_hash
 from smeg.edges.gossip.transport import Transport
+from smeg.edges.gossip.udp_heartbeats import BeatDatagrams, Destination
 from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook, ConnectionTarget
 from smeg.rate_limits import TokenBucket

@@ -24,7 +24,7 @@ from typing import Any, Protocol
 from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
+from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
 from smeg.liveness.heartbeat import BEAT_BYTES
 from smeg.liveness.member_rtts import SLOW
 from smeg.messages import Channel

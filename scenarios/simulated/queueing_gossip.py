@@ -17,7 +17,7 @@ from scenarios.simulated.processor import Processor
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.edges.gossip.beat_sockets import RECEIVE_BUFFER
+from smeg.edges.gossip.heartbeat_sockets import RECEIVE_BUFFER
 from smeg.edges.gossip.transport import BACKLOG_SECONDS
 from smeg.replacing import replace
 from smeg.schedule import Schedule

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 from actors.gossip.heartbeats import HEARTBEAT, MAX_READS_PER_SECOND, PAUSE_SECONDS, UdpHeartbeats
 from smeg import messages as m
-from smeg.edges.gossip.sealed_beats import mesh_hash, seal
+from smeg.edges.gossip.heartbeat_format import mesh_hash, seal
 from smeg.liveness.heartbeat import Beat
 from smeg.membership.address_book import AddressBook
 from smeg.wire import PayloadKind, unpack

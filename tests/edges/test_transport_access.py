@@ -22,7 +22,7 @@ from smeg.replacing import replace
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until
 from tests.helpers.nodes import GENEROUS, wait_for
 
-NO_STRANGERS = replace(QUICK, max_inbound_for_strangers=-1)
+NO_STRANGERS = replace(QUICK, max_non_member_connections=-1)
 
 
 def test_of_an_unknown_key_only_a_join_passes(outside: Outside) -> None:
@@ -68,7 +68,7 @@ def test_the_queues_of_finished_handshakes_are_freed_and_connections_go_on(outsi
 
 
 def test_a_stranger_that_asks_too_often_is_not_heard(outside: Outside) -> None:
-    server = outside.node(Limits(stranger_messages_rate=0.001, stranger_messages_burst=3))
+    server = outside.node(Limits(non_member_messages_rate=0.001, non_member_messages_burst=3))
     dealer = outside.dealer(server)
     for _ in range(50):
         dealer.send_multipart([MESH.encode(), b"J", b"please"])

@@ -337,7 +337,7 @@ def test_the_end_of_a_members_last_inbound_connection_is_reported(outside: Outsi
 
 def test_a_connection_that_this_node_cuts_is_not_reported_as_closed(outside: Outside) -> None:
     server, stranger = (
-        outside.node(Limits(stranger_seconds=0.3)),
+        outside.node(Limits(non_member_lifetime=0.3)),
         outside.node(Limits(retry_first=50.0, retry_max=50.0)),
     )
     stranger.dial(server)

@@ -27,7 +27,7 @@ from tests.helpers.nodes import GENEROUS
 
 
 def test_random_bytes_and_silent_connections_are_shed_and_cost_little(outside: Outside) -> None:
-    server, member = outside.pair(Limits(silent=0.5, stranger_seconds=600))
+    server, member = outside.pair(Limits(silent=0.5, non_member_lifetime=600))
     before, files = resident(), len(os.listdir("/proc/self/fd"))
     noise = random.Random(5)
     with ExitStack() as stack:
@@ -126,7 +126,7 @@ def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end
 
 
 def test_a_stranger_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:
-    server = outside.node(Limits(stranger_seconds=0.8, silent=0.4))
+    server = outside.node(Limits(non_member_lifetime=0.8, silent=0.4))
     stranger, member = outside.dealer(server), outside.member(server)
     stranger.send_multipart([MESH.encode(), b"J", b"x"])
     member.send_multipart([MESH.encode(), b"M", b"x"])
@@ -165,7 +165,7 @@ def test_strangers_who_hold_connections_crowd_each_other_out_and_no_member(outsi
 
 
 def test_silent_connections_of_one_address_keep_neither_strangers_nor_members_out(outside: Outside) -> None:
-    server = outside.node(Limits(max_inbound=60, max_inbound_for_strangers=8, max_silent_per_address=30, silent=60.0))
+    server = outside.node(Limits(max_inbound=60, max_non_member_connections=8, max_silent_per_address=30, silent=60.0))
     elsewhere = outside.tcp(server, source="127.0.0.2")
     for _ in range(200):
         outside.tcp(server)
@@ -202,7 +202,7 @@ def test_a_node_without_room_blames_its_limit_of_open_files_and_no_member(outsid
 @pytest.mark.parametrize("files", [64, 1024, 4096, 65536])
 def test_the_files_that_a_process_may_open_suffice_for_all_connections(files: int) -> None:
     limits = Limits().within(files)
-    assert 0 < limits.max_inbound_for_strangers <= limits.max_inbound <= Limits().max_inbound
+    assert 0 < limits.max_non_member_connections <= limits.max_inbound <= Limits().max_inbound
     assert 0 < limits.max_outbound <= Limits().max_outbound
     assert limits.max_inbound + 2 * limits.max_outbound <= max(files, 256) * 3 // 4
 
@@ -296,7 +296,7 @@ def test_the_bytes_sent_to_one_member_are_limited(outside: Outside) -> None:
 
 
 def test_a_strangers_large_message_counts_as_many(outside: Outside) -> None:
-    server = outside.node(replace(QUICK, stranger_messages_rate=0.001, stranger_messages_burst=20.0))
+    server = outside.node(replace(QUICK, non_member_messages_rate=0.001, non_member_messages_burst=20.0))
     dealer = outside.dealer(server)
     for _ in range(5):
         dealer.send_multipart([MESH.encode(), b"J", bytes(60_000)])
@@ -306,10 +306,10 @@ def test_a_strangers_large_message_counts_as_many(outside: Outside) -> None:
 
 def test_the_connection_of_a_former_member_has_the_timeout_of_a_stranger() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as one:
-        connections = Connections(Limits(stranger_seconds=10.0))
+        connections = Connections(Limits(non_member_lifetime=10.0))
         connections.opened(one.fileno(), 0.0)
         connections.delivered(one.fileno(), 1)
-        connections.authenticated(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))
+        connections.record_sender(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))
         for now in range(100):
             connections.set_members(frozenset({b"evicted"}))
             connections.sweep(Schedule(float(now)))

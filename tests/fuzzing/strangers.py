@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 
 from smeg.documents.tokens import read_token
-from smeg.edges.gossip import key_queries, sealed_beats
+from smeg.edges.gossip import heartbeat_format, key_queries
 from smeg.edges.serving.metrics_server import MetricsServer
 from smeg.edges.underlay.nat64 import read_prefixes
 from smeg.edges.wireguard.port import split_gro_batch
@@ -76,11 +76,11 @@ class Datagrams(Target):
         yield from (packet for packet, _ in alice.take_due(0))
         yield from (relaying.initiate(relaying.CAROL), relaying.answer(7, relaying.ONE), relaying.cookie(relaying.ONE))
         yield relaying.data(relaying.TWO) * 3
-        yield sealed_beats.seal(bytes(4), bytes(16), 1, [(b"mesh", Beat(1, bytes(8), 0, 0).pack(b"B"))])
+        yield heartbeat_format.seal(bytes(4), bytes(16), 1, [(b"mesh", Beat(1, bytes(8), 0, 0).pack(b"B"))])
 
     def feed(self, data):
         with suppress(RemoteError):
-            sealed_beats.unseal(data, bytes(16))
+            heartbeat_format.unseal(data, bytes(16))
         answered(data, bytes(ENTROPY_BYTES))
         self._probes.receive(data, relaying.A)
         table, packets = relaying.connected(relaying.relay()), list(split_gro_batch(data))

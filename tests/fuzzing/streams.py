@@ -12,8 +12,8 @@ import dns.message
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.dns.dns_forwarder import DnsForwarder, is_refused, is_resolved
-from smeg.edges.gossip.beat_datagrams import MAX_ATTEMPTS, OFFER_MAX_WAIT, BeatDatagrams
-from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, seal
+from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, seal
+from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_MAX_WAIT, BeatDatagrams
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, DnsServer
 from smeg.errors import RemoteError

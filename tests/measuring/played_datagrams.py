@@ -1,5 +1,5 @@
 """The heartbeats that played clients send and get as datagrams. All clients share one socket, and are named by their
-numbers. `smeg/edges/gossip/beat_datagrams.py` describes the offers."""
+numbers. `smeg/edges/gossip/udp_heartbeats.py` describes the offers."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ import socket
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from smeg.edges.gossip.beat_datagrams import MAX_ATTEMPTS, OFFER_FIRST_WAIT, OFFER_MAX_WAIT
-from smeg.edges.gossip.sealed_beats import (
+from smeg.edges.gossip.heartbeat_format import (
     KEY_ID_BYTES,
     MAC_KEY_BYTES,
     MAX_DATAGRAM_BYTES,
@@ -18,6 +17,7 @@ from smeg.edges.gossip.sealed_beats import (
     seal,
     unseal,
 )
+from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_FIRST_WAIT, OFFER_MAX_WAIT
 from smeg.edges.system.sockets import set_receive_buffer
 from smeg.errors import RemoteError
 from smeg.wire import PayloadKind, pack

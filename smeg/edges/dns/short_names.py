@@ -44,7 +44,7 @@ class _Cache(Struct):
     unclear_since: dict[str, float] = field(default_factory=dict)
     """The time of the first of a label's consecutive inconclusive results."""
     current_until: float = -inf
-    """Until then, `lookups` has neither new results nor work for the same labels."""
+    """Until then, `refresh` has neither new results nor work for the same labels."""
 
 
 class ShortNames:
@@ -61,7 +61,7 @@ class ShortNames:
         self._meshes: tuple[Network, ...] = ()
         self._threads = 0
 
-    def lookups(self, labels: Collection[str], meshes: Collection[Network], now: float) -> dict[str, Lookup]:
+    def refresh(self, labels: Collection[str], meshes: Collection[Network], now: float) -> dict[str, Lookup]:
         """Return the cached results for `labels`, evict all others, and start lookups for missing and expired ones.
         Addresses in `meshes` do not count as collisions."""
         resolv_conf = self._read_configuration()
@@ -84,7 +84,7 @@ class ShortNames:
             return {label: result for label, (result, _) in results.items()}
 
     def is_current(self, now: float) -> bool:
-        """Whether another call of `lookups` with the same names would change nothing."""
+        """Whether another call of `refresh` with the same names would change nothing."""
         cache = self._cache
         return now < cache.current_until and self._read_configuration() == cache.configuration
 

@@ -7,6 +7,6 @@
 4. The receiver validates the framing (`frames.py`), the channel and the rate limit (`message_filter.py`).
 
 One listening and one dialling socket serve all meshes (`zmq_sockets.py`). The Gossip actor's thread polls both.
-Heartbeats move to UDP once datagrams are known to arrive (`beat_datagrams.py`). `wireguard_over_tcp.py` carries tunnel
+Heartbeats move to UDP once datagrams are known to arrive (`udp_heartbeats.py`). `wireguard_over_tcp.py` carries tunnel
 packets where UDP is blocked, `dial_back.py` tests reachability, and `key_queries.py` fetches a key for a join.
 """

@@ -215,7 +215,7 @@ class Connections:
             connection.delivered += size
             self._silent.discard(descriptor)
 
-    def authenticated(self, descriptor: int, curve: bytes, routing_id: bytes, members: Container[bytes]) -> bool:
+    def record_sender(self, descriptor: int, curve: bytes, routing_id: bytes, members: Container[bytes]) -> bool:
         """Record the key and routing id of a received message. Returns whether it is the connection's first."""
         connection = self._open.get(descriptor)
         if connection is None:
@@ -277,7 +277,7 @@ class Connections:
 
     def _non_member_timeout(self, connection: _Connection, rtt: RoundTrip) -> float:
         """The maximum age in seconds. Before the first message, it is only the time for a handshake."""
-        timeout = self._limits.stranger_seconds
+        timeout = self._limits.non_member_lifetime
         return timeout if connection.delivered else min(timeout, self._limits.first_message_timeout(rtt))
 
     def addresses_lost(self, addresses: Collection[str]) -> None:

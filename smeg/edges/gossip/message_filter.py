@@ -10,8 +10,8 @@ from collections.abc import Container
 import zmq
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.edges.gossip.budget import MemberRateLimiter
 from smeg.edges.gossip.frames import FROM_NON_MEMBER, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
+from smeg.edges.gossip.rate_limiter import MemberRateLimiter
 from smeg.edges.gossip.zap import AccessPolicy
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import RemoteError
@@ -53,13 +53,13 @@ class MessageFilter:
         self._policy = policy
         self._dialled = dialled
         self._non_members = TokenBuckets(
-            limits.stranger_messages_rate,
-            limits.stranger_messages_burst,
-            TokenBucket(limits.all_strangers_messages_rate, limits.all_strangers_messages_burst),
-            limits.max_inbound_for_strangers,
+            limits.non_member_messages_rate,
+            limits.non_member_messages_burst,
+            TokenBucket(limits.all_non_members_rate, limits.all_non_members_burst),
+            limits.max_non_member_connections,
         )
         self._members = MemberRateLimiter(limits)
-        self._bytes_per_token = limits.stranger_message_bytes
+        self._bytes_per_token = limits.non_member_message_bytes
 
     def check_inbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
         """Check and charge a message of `size` bytes from an inbound connection. Non-members may send only hellos and

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Sequence
 
 import zmq
 
-from smeg.edges.gossip.budget import MemberRateLimiter
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.frames import count_traffic, pack
+from smeg.edges.gossip.rate_limiter import MemberRateLimiter
 from smeg.edges.gossip.zmq_sockets import NO_WAIT, Limits
 from smeg.errors import RemoteError
 

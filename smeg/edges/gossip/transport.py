@@ -92,9 +92,9 @@ class Transport:
         self._counts: Counter[str] = Counter()
         self._events: list[Event] = []
         self._policy = AccessPolicy(
-            TokenBucket(limits.strangers_rate, limits.strangers_burst),
+            TokenBucket(limits.non_member_handshakes_rate, limits.non_member_handshakes_burst),
             limits.max_inbound,
-            limits.max_inbound_for_strangers,
+            limits.max_non_member_connections,
         )
         self._now = 0.0
         """The time of the last `receive` or `act`."""
@@ -325,7 +325,7 @@ class Transport:
             connections.delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
             try:
                 curve = proved_key(head)
-                if connections.authenticated(descriptor, curve, head.bytes, self._policy.members):
+                if connections.record_sender(descriptor, curve, head.bytes, self._policy.members):
                     self._events.append(InboundOpened(curve, round_trip(descriptor)))
                     # The link works again, so do not leave messages on an outbound connection that is stale.
                     self._dialler.redial_backing_off((curve,), now)

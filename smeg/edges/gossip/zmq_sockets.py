@@ -43,7 +43,7 @@ class Limits(Struct, frozen=True):
 
     max_inbound: int = 4096
     """Inbound connections. Beyond this, even members must retry later."""
-    max_inbound_for_strangers: int = 2048
+    max_non_member_connections: int = 2048
     """Non-member connections while no member is connected. Every two member connections lower it by one."""
     max_outbound: int = 512
     """Keys that this node dials at the same time."""
@@ -54,15 +54,15 @@ class Limits(Struct, frozen=True):
     send_queue: int = 512
     receive_queue: int = 32
     """Unread messages that libzmq keeps, so at most 2 MiB. Further messages wait in the kernel and at the sender."""
-    strangers_rate: float = 20.0
-    strangers_burst: float = 40.0
+    non_member_handshakes_rate: float = 20.0
+    non_member_handshakes_burst: float = 40.0
     """Handshakes with unknown keys."""
-    stranger_messages_rate: float = 2.0
-    stranger_messages_burst: float = 20.0
-    """Messages of one stranger. A large message counts once more for each `stranger_message_bytes`."""
-    all_strangers_messages_rate: float = 100.0
-    all_strangers_messages_burst: float = 200.0
-    stranger_message_bytes: int = 4096
+    non_member_messages_rate: float = 2.0
+    non_member_messages_burst: float = 20.0
+    """Messages of one stranger. A large message counts once more for each `non_member_message_bytes`."""
+    all_non_members_rate: float = 100.0
+    all_non_members_burst: float = 200.0
+    non_member_message_bytes: int = 4096
     member_bytes_rate: float = 256 * 1024.0
     member_bytes_burst: float = 16 * 1024 * 1024.0
     """Bytes of one member's messages, plus `member_message_bytes` per message. The burst fits the full state of a mesh
@@ -71,7 +71,7 @@ class Limits(Struct, frozen=True):
     tunnel_bytes_rate: float = 32 * 1024 * 1024.0
     tunnel_bytes_burst: float = 32 * 1024 * 1024.0
     """Bytes of one member's messages that carry WireGuard packets."""
-    stranger_seconds: float = 60.0
+    non_member_lifetime: float = 60.0
     """The maximum lifetime of a non-member connection."""
     silent: float = 5.0
     """The minimum timeout for an inbound connection's first message (`first_message_timeout`)."""
@@ -118,8 +118,8 @@ class Limits(Struct, frozen=True):
         available = max(files - _OTHER_FILES, 64)
         inbound = min(self.max_inbound, available // 2)
         outbound = min(self.max_outbound, available // 4 // _FILES_PER_OUTBOUND)
-        for_non_members = min(self.max_inbound_for_strangers, inbound // 2)
-        return replace(self, max_inbound=inbound, max_inbound_for_strangers=for_non_members, max_outbound=outbound)
+        for_non_members = min(self.max_non_member_connections, inbound // 2)
+        return replace(self, max_inbound=inbound, max_non_member_connections=for_non_members, max_outbound=outbound)
 
 
 def copy_small_messages(context: zmq.Context[zmq.Socket[bytes]]) -> None:

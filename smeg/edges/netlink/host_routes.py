@@ -78,7 +78,7 @@ class RoutedIpv4:
         self._networks: list[IPv4Network] | None = None
 
     def networks(self) -> list[IPv4Network]:
-        if self._watch.has_changed() or not self._watch.descriptors:
+        if self._watch.take_changed() or not self._watch.descriptors:
             self._networks = None
         if self._networks is None:
             self._networks = routed_ipv4()

@@ -63,7 +63,7 @@ class _NetlinkWatch:
         """The file descriptors that become readable when something has changed."""
         return tuple(sock.fileno() for sock in self._sockets)
 
-    def has_changed(self) -> bool:
+    def take_changed(self) -> bool:
         """Drain the notifications, and return whether there were any."""
         changed = [discard_waiting(sock) for sock in self._sockets]
         return any(changed)

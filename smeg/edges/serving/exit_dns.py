@@ -33,7 +33,7 @@ _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 
 
 class RedirectedQuery(ReceivedQuery, frozen=True):
-    named_server: Callable[[], Address]
+    original_server: Callable[[], Address]
     """Looks up the query's original destination in conntrack. Raises `OSError`."""
 
 
@@ -86,8 +86,8 @@ class ExitDnsListener(TcpServer):
             for _ in range(UDP_BATCH):
                 raw, ancillary, _, source = self._udp.recvmsg(MAX_QUERY_BYTES, _PACKET_INFO_SIZE)
                 reply = partial(self._reply_udp, ancillary, source)
-                named_server = partial(self._udp_destination, ancillary, source)
-                queries.append(RedirectedQuery(raw, source_address(source[0]), False, reply, named_server))
+                original_server = partial(self._udp_destination, ancillary, source)
+                queries.append(RedirectedQuery(raw, source_address(source[0]), False, reply, original_server))
         return queries
 
     def _reply_udp(
@@ -100,9 +100,9 @@ class ExitDnsListener(TcpServer):
                 self._udp.sendmsg([response], ancillary, 0, source)
 
     def _take_tcp_queries(self, connection: Connection, now: float) -> list[RedirectedQuery]:
-        named_server = partial(self._tcp_destination, connection)
+        original_server = partial(self._tcp_destination, connection)
         queries = tcp_queries(self, connection, now)
-        return [RedirectedQuery(each.raw, each.client, True, each.reply, named_server) for each in queries]
+        return [RedirectedQuery(each.raw, each.client, True, each.reply, original_server) for each in queries]
 
     def _udp_destination(self, ancillary: list[tuple[int, int, bytes]], source: tuple[str, int]) -> Address:
         ((_, _, packet_info),) = ancillary

@@ -58,7 +58,7 @@ class Echo:
                 return True
         return False
 
-    def answered(self) -> bool:
+    def poll_reply(self) -> bool:
         """Read waiting packets without blocking. Returns whether the reply was among them."""
         while self.socket is not None:
             try:
@@ -83,7 +83,7 @@ def echoes(address: str, seconds: float, source: str = "::") -> float | None:
         if not echo.send():
             return None
         while (left := started + seconds - time.monotonic()) > 0 and echo.socket is not None:
-            if is_readable(echo.socket, left) and echo.answered():
+            if is_readable(echo.socket, left) and echo.poll_reply():
                 return time.monotonic() - started
     finally:
         echo.close()

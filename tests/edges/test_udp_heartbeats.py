@@ -16,7 +16,9 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.beat_datagrams import (
+from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_HEARTBEATS, mesh_hash, seal, unseal
+from smeg.edges.gossip.heartbeat_loss import PINGS_UNTIL_FALLBACK
+from smeg.edges.gossip.udp_heartbeats import (
     FULL_REPEATS,
     MAX_ATTEMPTS,
     OFFER_FIRST_WAIT,
@@ -24,8 +26,6 @@ from smeg.edges.gossip.beat_datagrams import (
     RETURN_PATH_KEEPALIVE_EVERY,
     BeatDatagrams,
 )
-from smeg.edges.gossip.lost_beats import PINGS_UNTIL_FALLBACK
-from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_BEATS, mesh_hash, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -242,7 +242,7 @@ def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
 beats = st.lists(
     st.tuples(st.binary(min_size=4, max_size=4), st.binary(min_size=BEAT_BYTES - 1, max_size=BEAT_BYTES - 1)),
     min_size=1,
-    max_size=MAX_BEATS,
+    max_size=MAX_HEARTBEATS,
 ).map(lambda items: [(name, PayloadKind.BEAT.value + beat) for name, beat in items])
 keys = st.binary(min_size=MAC_KEY_BYTES, max_size=MAC_KEY_BYTES)
 

@@ -18,8 +18,8 @@ from contextlib import suppress
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.heartbeat_format import MAX_DATAGRAM_BYTES
 from smeg.edges.gossip.listener import ANY
-from smeg.edges.gossip.sealed_beats import MAX_DATAGRAM_BYTES
 from smeg.edges.system.sockets import IP_PKTINFO, set_receive_buffer, set_send_buffer, underlay_socket
 
 DATAGRAMS_PER_SECOND = 4096
@@ -53,7 +53,7 @@ class Origin(Struct, frozen=True):
         return Origin(self.source, info)
 
 
-class BeatSockets:
+class HeartbeatSockets:
     """Opens each socket on first use. Send errors are treated as packet loss."""
 
     def __init__(self) -> None:

@@ -1,11 +1,12 @@
 """Moves heartbeats from the TCP connection to UDP, where they take a third of the bytes and need no acknowledgements.
 
-1. A node that receives a member's heartbeats over TCP sends it an offer: a key id and a MAC key (`sealed_beats.py`).
+1. A node that receives a member's heartbeats over TCP sends it an offer: a key id and a MAC key
+   (`heartbeat_format.py`).
 2. The member also sends its next heartbeats by UDP, to each candidate endpoint of the node.
 3. The node acknowledges over TCP which datagram arrived. From then on, heartbeats go only to that endpoint.
 
 If no datagram arrives, heartbeats stay on TCP. If datagrams stop arriving later, the node's failure detector pings the
-member over TCP. The pongs keep the member alive, and repeated pings make it fall back to TCP (`lost_beats.py`).
+member over TCP. The pongs keep the member alive, and repeated pings make it fall back to TCP (`heartbeat_loss.py`).
 
 A client has no endpoint, so its peer uses the *return path*: the source address of the client's datagrams. Once
 acknowledged, the destination is fixed, so replaying a datagram from another address cannot redirect heartbeats. Only a
@@ -25,10 +26,18 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.beat_sockets import BeatSockets, Origin
 from smeg.edges.gossip.frames import count_traffic
-from smeg.edges.gossip.lost_beats import LostBeats
-from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_BEATS, key_id_of, mesh_hash, seal, unseal
+from smeg.edges.gossip.heartbeat_format import (
+    KEY_ID_BYTES,
+    MAC_KEY_BYTES,
+    MAX_HEARTBEATS,
+    key_id_of,
+    mesh_hash,
+    seal,
+    unseal,
+)
+from smeg.edges.gossip.heartbeat_loss import LossDetector
+from smeg.edges.gossip.heartbeat_sockets import HeartbeatSockets, Origin
 from smeg.errors import RemoteError
 from smeg.liveness.heartbeat import BEAT_EVERY, Beat
 from smeg.messages import Channel
@@ -102,14 +111,14 @@ class _Outbound(Struct):
     """How many consecutive datagrams have carried `last_beats`."""
     lag: float = 0.0
     """The largest lag that `last_beats` report, in seconds."""
-    loss_detector: LostBeats = field(default_factory=LostBeats)
+    loss_detector: LossDetector = field(default_factory=LossDetector)
 
 
 class BeatDatagrams:
     """One per daemon; not thread-safe. Times are monotonic seconds. `curve` is a member's public CURVE key."""
 
     def __init__(self) -> None:
-        self._sockets = BeatSockets()
+        self._sockets = HeartbeatSockets()
         self._inbound: OrderedDict[bytes, _Inbound] = OrderedDict()
         """By key id, oldest offer first."""
         self._key_ids: dict[bytes, bytes] = {}
@@ -230,7 +239,7 @@ class BeatDatagrams:
             hashed_mesh: last for hashed_mesh, last in outbound.beats.items() if last[1] > now - 2 * BEAT_EVERY
         }
         beats = [(hashed_mesh, beat) for hashed_mesh, (beat, _) in outbound.beats.items()]
-        self._send(outbound, outbound.destination, beats[-MAX_BEATS:])
+        self._send(outbound, outbound.destination, beats[-MAX_HEARTBEATS:])
         outbound.sent_at = now
         outbound.loss_detector.sent(outbound.lag, now)
         return True

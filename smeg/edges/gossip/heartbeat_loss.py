@@ -19,7 +19,7 @@ MIN_PING_DELAY = 1.25 * BEAT_EVERY
 """Seconds after a heartbeat until the member pings, unless the heartbeat reported lag."""
 
 
-class LostBeats:
+class LossDetector:
     """The loss detector for one receiver."""
 
     __slots__ = ("_ping_delay", "_pinged_at", "_pings", "_sent_at", "_series_ends_at")
