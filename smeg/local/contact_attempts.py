@@ -104,8 +104,8 @@ class ContactAttempts:
 
     def link_accepted(self, message: m.LinkAccepted, now: float) -> None:
         """Adapt the timeouts to the round-trip time of the connection."""
-        self._repeat_interval = max(REPEAT_AFTER, message.line.time_for(2))
-        self._next_contact_at = max(self._next_contact_at, now + message.line.time_for(ROUND_TRIPS))
+        self._repeat_interval = max(REPEAT_AFTER, message.rtt.time_for(2))
+        self._next_contact_at = max(self._next_contact_at, now + message.rtt.time_for(ROUND_TRIPS))
         self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 
     def link_failed(self, message: m.LinkFailed, now: float) -> None:

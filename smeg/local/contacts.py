@@ -28,7 +28,6 @@ from smeg.schedule import Schedule
 REFRESH_DELAY = 5.0
 """Seconds from a membership change to the refresh of the contacts, so that changes are batched."""
 MIN_REFRESH_INTERVAL = 60.0
-"""The shortest time between two refreshes, in seconds."""
 INTRODUCTION_INTERVAL = 2.0
 LONGEST_INTRODUCTION_INTERVAL = 8.0
 """The bounds on the seconds between two rounds of introductions. Each costs a contact a full state transfer."""
@@ -55,7 +54,6 @@ class StoredContacts(Behaviour):
             self._refresh_at = max(now + REFRESH_DELAY, self._refreshed_at + MIN_REFRESH_INTERVAL)
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Save the current contacts if they have changed."""
         if self._committer.is_writing_files or not schedule.is_due(self._refresh_at):
             return []
         self._refresh_at = None

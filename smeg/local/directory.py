@@ -83,7 +83,6 @@ class MemberDirectory:
                 self._pruned = message.pruned
 
     def documents(self, kind: type[D]) -> list[D]:
-        """The documents of one type that admins have signed."""
         return [each for each in self.facts.settings.documents.values() if isinstance(each, kind)]
 
     def setting(self, name: str) -> MergedState:
@@ -109,7 +108,6 @@ class MemberDirectory:
         }
 
     def is_alone(self) -> bool:
-        """Whether no other member is known."""
         return all(key == self.own for key in self.with_hidden)
 
     def is_any_other_up(self) -> bool:

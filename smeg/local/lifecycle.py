@@ -7,7 +7,7 @@ from enum import Enum
 
 
 class State(Enum):
-    """The values are for error messages."""
+    """The values appear in error messages."""
 
     WAITING = "waiting for the device"
     JOINING = "joining"

@@ -65,7 +65,6 @@ class Publisher:
 
     @property
     def certified(self) -> CertifiedNode:
-        """This node, as its certificate describes it."""
         return self.writer.certified
 
     @property
@@ -76,7 +75,6 @@ class Publisher:
 
     @property
     def address(self) -> IPv6Address:
-        """The address of this node in the mesh."""
         return overlay_address(self._mesh, self.certified.wireguard, self.record.collision)
 
     def begin(self, writer: OwnRecordWriter, annexes_on_disk: Iterable[Annex], now: float) -> None:

@@ -116,11 +116,8 @@ class ToSplitDns(Struct, frozen=True):
 
     def _rewrite_record(self, record: Rdata) -> Rdata | None:
         if isinstance(record, A):
-            return A(
-                record.rdclass,
-                record.rdtype,
-                str(self.mesh.to_mapped_address(self.domain, IPv4Address(record.address))),
-            )
+            address = self.mesh.to_mapped_address(self.domain, IPv4Address(record.address))
+            return A(record.rdclass, record.rdtype, str(address))
         if isinstance(record, AAAA):
             is_same_lan = self.mesh.is_reached_directly(self.domain.target)
             return record if is_same_lan or self.mesh.routes_to(IPv6Address(record.address)) else None

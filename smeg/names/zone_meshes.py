@@ -14,7 +14,7 @@ from smeg.names.named_mesh import NamedMesh
 Name = tuple[str, ...]
 """Labels in lower case, without the root."""
 APEX: Name = ("smeg",)
-"""The default. The configuration may name another zone."""
+"""The default of `dnsZone`."""
 SHORT = "_short"
 """The search domain that completes single-label names is `_short.smeg`."""
 CHECK = "_smeg-check-"

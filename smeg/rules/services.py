@@ -48,7 +48,6 @@ _PORTS: dict[str, str] = {
     "postgres": "5432/tcp", "rdp": "3389", "redis": "6379/tcp", "smb": "445/tcp", "smtp": "25/tcp",
     "snmp": "161/udp", "ssh": "22/tcp", "submission": "587/tcp", "syslog": "514/udp", "vnc": "5900/tcp",
 }  # fmt: skip
-"""The ports of services, by name."""
 _NAMES = {ports: name for name, ports in _PORTS.items()}
 
 
@@ -147,7 +146,7 @@ def _subtract(service: Service, other: Service) -> Iterable[Service]:
 
 
 def listed(services: Services) -> str:
-    """The services in words."""
+    """Format the services for users."""
     if services == EVERYTHING:
         return "everything"
     by_ports: dict[tuple[int, int], list[str]] = {}

@@ -43,7 +43,7 @@ class Dns(Target):
         answer = self._responder.answer(data, False, next(self._seconds))
         assert answer is None or answer[:2] == data[:2]
         final_answer(self._short_query, data, self._hidden)
-        self._office.corrected(data, False)
+        self._office.rewrite_answer(data, False)
         route_query(data, ThisHost(self._outside))
         query = read_query(data, self._hidden, "exit")
         return isinstance(query, dns.message.Message) and bool(final_answer(query, None, self._hidden))

@@ -85,9 +85,9 @@ def test_an_accepted_domain_never_hides_the_zone_of_a_mesh() -> None:
 def test_a_resolver_is_told_narrow_domains_unless_they_are_too_many() -> None:
     names = [DnsRecord("*.lab.example.org.", NAS), DnsRecord("a.lab.example.org.", NAS), DnsRecord("lan.", NAS, True)]
     accepted = ("example.org", "office.lan")
-    assert zone_with(*names, accepted=accepted).outside.domains(HOME.id) == ["lab.example.org", "office.lan"]
+    assert zone_with(*names, accepted=accepted).external.domains(HOME.id) == ["lab.example.org", "office.lan"]
     names += [DnsRecord(f"n{number}.example.org.", NAS) for number in range(100)]
-    assert zone_with(*names, accepted=accepted).outside.domains(HOME.id) == list(accepted)
+    assert zone_with(*names, accepted=accepted).external.domains(HOME.id) == list(accepted)
 
 
 def test_outside_names_are_hidden_from_other_meshes_also_behind_a_cname() -> None:

@@ -151,6 +151,6 @@ class Kernels:
     def _lets_out(self, node: NodeKey, source: Network, to: Network, service: Service) -> bool:
         """A peer judges the IPv4 packets of its phones, and so its own, before they get the same address."""
         found = self._senders[node]
-        if found.own is None or not any(contains(each, to) for each in found.judged):
+        if found.own is None or not any(contains(each, to) for each in found.filtered):
             return True
         return next(each for each in (*found.phones, found.own) if source in each.networks).allows(to, service)

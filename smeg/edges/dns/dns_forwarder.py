@@ -140,7 +140,7 @@ class DnsForwarder:
             for server in route.domain.servers:
                 if self._is_silent(route, server):
                     self.split_dns_health.query_unanswered(route, server, now)
-            done(route.corrected(response, tcp))
+            done(route.rewrite_answer(response, tcp))
 
         self._ask_split_dns_servers(route, route.domain.servers, raw, tcp, correct, now)
 
@@ -198,7 +198,7 @@ class DnsForwarder:
                 self._ask_next(lookup, schedule.now)
             else:
                 self._finish(lookup, lookup.failure)
-        for suspect in self.split_dns_health.due_tests(schedule):
+        for suspect in self.split_dns_health.take_due_probes(schedule):
             self._test_split_dns_server(suspect, schedule.now)
 
     def close(self) -> None:

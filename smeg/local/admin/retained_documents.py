@@ -18,7 +18,6 @@ from smeg.model.settings import tags
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting
 
 MAX_STILL_VALID = MAX_PARTS * MAX_LIST_ENTRIES
-"""The most documents of a removed admin that can stay valid."""
 
 
 class _Rank(IntEnum):

@@ -102,7 +102,7 @@ class SettingCopies(Behaviour):
     def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
         own = self._context.authority.admin()[0].document.hash
-        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in states.inputs()):
+        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in states.values()):
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
         return PAUSE + STAGGER * (up.index(self._directory.own) if self._directory.own in up else len(up))

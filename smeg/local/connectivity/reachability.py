@@ -189,7 +189,7 @@ class Reachability:
 
     @property
     def outcome(self) -> Outcome:
-        """The outcome that decides the role."""
+        """The debounced outcome, which decides the role."""
         return self._hysteresis.accepted
 
     @property

@@ -58,8 +58,6 @@ MAX_PAUSED_DUPLICATES = 1024
 
 
 class _MeshState(Struct):
-    """The state of the challenges in one mesh."""
-
     config: m.DuplicateCheckContacts
     """The reflectors, and this node's restore time and record sequence number (`counter`)."""
     last_at: float = -SHORTEST_WAIT

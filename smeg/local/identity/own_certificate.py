@@ -109,7 +109,7 @@ class OwnCertificate(Behaviour):
         return max(usable, key=lambda offer: (offer.renewed_at, offer.admission[-1]), default=None)
 
     def _offers(self) -> Iterator[_Offer]:
-        """The valid certificates by current admins that contain this node's key."""
+        """The valid certificates for this node's key that current admins offer."""
         admins = {admin.document.hash: admin for admin in self._directory.admins}
         own_key = base64(self._directory.own).encode()
         bodies = (annex.body for annex in labelled(self._directory.facts.annexes, LABEL).values())

@@ -30,7 +30,7 @@ def agreed_on(
 
 
 @pytest.mark.parametrize(
-    ("reports", "agreed"),
+    ("reports", "expected"),
     [
         ([], ()),
         ([TRUE], ()),
@@ -45,8 +45,8 @@ def agreed_on(
         (["fe80::1", "fe80::1", "ff02::1", "ff02::1", "::", "::"], ()),
     ],
 )
-def test_a_majority_of_at_least_two_decides(reports: list[str], adopt_majority: tuple[str, ...]) -> None:
-    assert agreed_on(*reports) == adopt_majority
+def test_a_majority_of_at_least_two_decides(reports: list[str], expected: tuple[str, ...]) -> None:
+    assert agreed_on(*reports) == expected
 
 
 @QUICK
@@ -60,10 +60,10 @@ def test_one_lying_member_cannot_change_the_agreed_address(
             discovery.add_report(bytes([number]), ip_address(TRUE).packed)
     for lie in lies:
         hostile.add_report(bytes([99]), lie.packed)
-        adopt_majority = hostile.adopt_majority(EVERYBODY, ())
+        expected = hostile.adopt_majority(EVERYBODY, ())
         # A liar can prevent an agreement of two members that are not the majority, but its own address is never
         # accepted.
-        assert set(adopt_majority) <= {TRUE, *([str(lie)] if str(lie) == TRUE else [])}
+        assert set(expected) <= {TRUE, *([str(lie)] if str(lie) == TRUE else [])}
     if len({number for number, _ in honest}) >= 2:
         assert hostile.adopt_majority(EVERYBODY, ()) == without.adopt_majority(EVERYBODY, ()) == (TRUE,)
 
