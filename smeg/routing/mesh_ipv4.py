@@ -40,7 +40,7 @@ Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
 class MeshIpv4:
-    """`own` is this node."""
+    """The IPv4 state of the node `own` in one mesh."""
 
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
@@ -60,7 +60,7 @@ class MeshIpv4:
         """The configured subnets that this node's certificate does not allow."""
         self.initial_sync = InitialSync.COMPLETE
         self.taken_numbers: frozenset[int] | None = None
-        """See `MembersChanged`."""
+        """The numbers known to be taken before the initial sync is complete: see `MembersChanged`."""
         self._claims = OwnClaims(own)
         self._given_up: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
@@ -68,7 +68,7 @@ class MeshIpv4:
         self.held_for: Mapping[str, int] = {}
         """The age in seconds of each contested claim."""
         self._losses: list[tuple[float, Problem]] = []
-        """Problems for the addresses and ranges lost in conflicts, each after the time at which it expires."""
+        """(expiry time, problem) for each address or range that was lost in a conflict."""
         self._unmet: list[Problem] = []
         """Problems for the number and the configured ranges that this node cannot get."""
         self._numbers: Mapping[NodeKey, int] = {}
@@ -105,7 +105,7 @@ class MeshIpv4:
         self._unmet = []
         members, annexes, shared = facts.members, facts.annexes, facts.shares
         self._resume(members, annexes, shared.get(self._own, ()), wall, now)
-        self._choose_ranges(members, annexes, shared, wanted, now)
+        self._choose_ranges(facts, wanted, now)
         is_needed = needed or bool(self.shares) or facts.has_ipv4_for_all
         if is_needed or (self.number and self.initial_sync.is_awaited):
             self._choose_number(facts, wall, now)
@@ -124,6 +124,7 @@ class MeshIpv4:
     def _choose_gateways(
         self, shared: Mapping[NodeKey, Collection[Share]], pruned: Collection[NodeKey], now: float
     ) -> None:
+        """Select the router for each shared subnet, and set `next_check`."""
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
         reports_end = (until for until, _ in self._losses)
@@ -167,44 +168,37 @@ class MeshIpv4:
             self._losses.append((now + REPORTED_FOR, loss))
         return False
 
-    def _choose_ranges(
-        self,
-        members: Members,
-        annexes: Annexes,
-        shared: Mapping[NodeKey, Collection[Share]],
-        wanted: Collection[Share],
-        now: float,
-    ) -> None:
-        """Defend this node's ranges, and allocate the missing ones. `shared` has each member's published subnets."""
-        grant = members.table[self._own].certified.grant
+    def _choose_ranges(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
+        """Set `shares` to the `wanted` subnets that the certificate allows, each with a range if it can get one."""
+        grant = facts.members.table[self._own].certified.grant
         allowed = [share for share in wanted if shares.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
         if not allowed:
             self.shares = ()
             return
+        kept, owners = self._defend_ranges(facts, now)
+        if self.initial_sync.is_awaited:
+            allowed = [share for share in allowed if share.location in kept.values()]
+        chosen = shares.with_ranges(allowed, owners, self._lost_ranges)
+        self.shares = tuple(self._drop_taken_range(share, owners) for share in chosen)
+
+    def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:
+        """Resolve the conflicts over this node's ranges. Returns the owners of those it keeps, and of all ranges."""
+        shared = facts.shares
         inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._given_up)
         held = [share for share in self.shares or inherited if share.range]
         kept: dict[Range, Location] = {}
         for share in held:
-            if self._defend_range(share, members, annexes, shared, now):
+            if self._defend_range(share, facts, now):
                 kept[share.range] = share.location
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: of_node for node, of_node in shared.items() if node != self._own}
         # The order matters: if the routers of one site have several ranges, all of them take the first.
-        ranges: dict[Range, Location] = {
-            **shares.holders({**others, self._own: held}),
-            **shares.holders(others),
-            **kept,
-        }
-        if self.initial_sync.is_awaited:
-            allowed = [share for share in allowed if share.location in kept.values()]
-        chosen = shares.with_ranges(allowed, ranges, self._lost_ranges)
-        self.shares = tuple(self._drop_taken_range(share, ranges) for share in chosen)
+        return kept, {**shares.holders({**others, self._own: held}), **shares.holders(others), **kept}
 
-    def _defend_range(
-        self, share: Share, members: Members, annexes: Annexes, shared: Mapping[NodeKey, Collection[Share]], now: float
-    ) -> bool:
+    def _defend_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
         """Resolve any conflict over the range of one of this node's shares. Returns whether this node keeps it."""
+        members, annexes, shared = facts.members, facts.annexes, facts.shares
         competitors = {
             node: other.location
             for node, of_node in shared.items()

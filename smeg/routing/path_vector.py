@@ -9,7 +9,7 @@ short routes share the load (`smeg.model.routes.load_balancing`):
 - A prefix that several members originate, such as the default route, is spread over them by rendezvous hashing.
 
 Packets never loop as long as a change propagates within `HOLD_DOWN`. A node's *distance* to a prefix is the length of
-its route, and is always greater than that of its next hop. As in DUAL's feasibility condition:
+its route, and is always greater than that of its next hop. A feasibility condition keeps this true:
 
 1. A node may switch at once to a route that is not longer than its distance.
 2. If only longer routes are left, it withdraws its route, and uses none for `HOLD_DOWN`. By then all nodes know.
@@ -95,7 +95,7 @@ class _PrefixState(Struct):
 
 
 class PathVector:
-    """`originated` are the prefixes that this node originates. `weight` is its share in load balancing."""
+    """One routing table of the node `own`. `originated` are its own prefixes, `weight` its share in load balancing."""
 
     def __init__(self, own: NodeKey, originated: Iterable[IPv6Network] = (), weight: int = 1) -> None:
         self._own = own
