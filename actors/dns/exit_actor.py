@@ -269,7 +269,7 @@ class ExitDnsActor(Actor):
         if self._denied_networks is None:
             return None
         try:
-            server = received.named_server()
+            server = received.original_server()
             aliases_another = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
             if aliases_another or any(server in network for network in self._denied_networks):
                 return None

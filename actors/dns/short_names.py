@@ -76,7 +76,7 @@ class ShortNameManager:
         labels = {name.label for name in names}
         # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.
         machines = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
-        lookups = self._resolver.lookups(labels, [*meshes, *machines], now)
+        lookups = self._resolver.refresh(labels, [*meshes, *machines], now)
         has_new = bool(labels - self._owners.remembered.keys())
         decision = self._owners.decide(names, lookups, now, has_new and self._serves_dns())
         self.awaits_resolver = bool(labels - lookups.keys() - self._owners.remembered.keys())

@@ -39,7 +39,7 @@ class OwnAddresses:
 
     def check_kernel(self, now: float) -> None:
         """Refresh soon if the kernel reports that an address has changed."""
-        if self._watch.has_changed():
+        if self._watch.take_changed():
             self.refresh_at = min(self.refresh_at, now + REFRESH_SOON)
 
     def refresh(self, now: float) -> set[str]:

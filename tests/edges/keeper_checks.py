@@ -102,7 +102,7 @@ def any_plan_follows_any_other_and_is_applied_only_once(folder: Path) -> None:
             keeper.set_up(case)
             with closing(HostWatch()) as watch:
                 keeper.set_up(case)
-                assert not watch.has_changed(), seed
+                assert not watch.take_changed(), seed
         keeper.set_up(NOTHING)
         keeper.set_up(NOTHING)
     assert state() == before

@@ -78,7 +78,7 @@ def test_a_resolver_that_answers_every_name_alike_takes_no_name_for_good(monkeyp
 
     monkeypatch.setattr("socket.getaddrinfo", addresses)
     names = ShortNames(lambda: None, tmp_path / "resolv.conf")
-    wait_for("both are answered", lambda: names.lookups({"web", "mail"}, (), 0) == {"web": UNCLEAR, "mail": KNOWN}, 60)
+    wait_for("both are answered", lambda: names.refresh({"web", "mail"}, (), 0) == {"web": UNCLEAR, "mail": KNOWN}, 60)
 
 
 @pytest.mark.parametrize(
@@ -106,9 +106,9 @@ def test_how_often_a_name_is_looked_up_in_two_hours_and_that_another_network_is_
 
     def check() -> None:
         if not names.is_current(now):
-            names.lookups({"web"}, (), now)
+            names.refresh({"web"}, (), now)
             assert answers.acquire(timeout=60)
-            names.lookups({"web"}, (), now)
+            names.refresh({"web"}, (), now)
 
     while now < 2 * 3600:
         check()

@@ -155,7 +155,7 @@ class HostBackend(ABC):
         return self._watch.descriptors if self._watch is not None else ()
 
     def has_changed(self) -> bool:
-        return self._watch is not None and self._watch.has_changed()
+        return self._watch is not None and self._watch.take_changed()
 
     def _change_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
         try:

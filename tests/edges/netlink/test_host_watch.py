@@ -24,13 +24,13 @@ def is_reported(command):
     """The kernel may report an address a moment after `ip` has ended."""
     run(command)
     assert select.select(watch.descriptors, (), (), 10)[0], command
-    assert watch.has_changed()
+    assert watch.take_changed()
 
 def is_not_reported(command):
     run(command)
-    assert not watch.has_changed(), command
+    assert not watch.take_changed(), command
 
-assert not watch.has_changed()
+assert not watch.take_changed()
 is_reported("ip address add 2001:db8::1/64 dev eth0 nodad")
 for protocol, expect in (("bird", is_not_reported), ("83", is_reported)):
     is_not_reported(f"ip -6 route add 2001:db8:1::/64 dev eth0 proto {protocol}")
@@ -42,7 +42,7 @@ if subprocess.run(["nft", "list", "tables"]).returncode == 0:
     is_reported("nft add table inet f")
     assert nftables_generation() > before
 watch.close()
-assert watch.descriptors == () and not watch.has_changed()
+assert watch.descriptors == () and not watch.take_changed()
 print("told")
 '''
 
@@ -58,14 +58,14 @@ import select, subprocess
 from smeg.edges.netlink.host_watch import AddressWatch
 
 watch = AddressWatch()
-assert not watch.has_changed()
+assert not watch.take_changed()
 for what in ("add", "del"):
     subprocess.run(["ip", "address", what, "192.0.2.7/32", "dev", "eth0"], check=True)
     readable, _, _ = select.select(watch.descriptors, (), (), 10)
-    assert readable and watch.has_changed(), what
-    assert not watch.has_changed()
+    assert readable and watch.take_changed(), what
+    assert not watch.take_changed()
 watch.close()
-assert watch.descriptors == () and not watch.has_changed()
+assert watch.descriptors == () and not watch.take_changed()
 print("told of both")
 """
 
