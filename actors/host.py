@@ -185,7 +185,7 @@ class HostActor(Actor):
         )
 
     def _has_rules(self) -> bool:
-        return any(each.filter is not None and each.filter.is_held for each in self._filters.values())
+        return any(each.filter is not None and each.filter.has_owned_copy for each in self._filters.values())
 
     def _reconcile(self) -> Outcome:
         """Set up what is missing, and remove what is no longer needed."""
@@ -231,13 +231,13 @@ class HostActor(Actor):
         self._tunnels = self._meshes.tunnel_packets()
         endpoints = (ip_network(packet.destination) for packets in self._tunnels.values() for packet in packets)
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
-        facts, overtaken = self._reconciler.read(networks), {}
+        facts, preempted_priority = self._reconciler.read(networks), {}
         self._route_changes.follow([*networks, *map(ip_network, facts.resolvers)])
-        for family, rules in facts.other_rules.items():
+        for family, rules in facts.foreign_rules.items():
             if (priority := self._preemption[family].update(rules.diversion, self.runtime.now())) is not None:
-                overtaken[family] = priority
+                preempted_priority[family] = priority
         can_rewrite = bool(self._meshes.settings.shared.ipv4) and self._reconciler.tables.can_rewrite_packets()
-        return replace(facts, overtaken=overtaken, can_rewrite_packets=can_rewrite)
+        return replace(facts, preempted_priority=preempted_priority, can_rewrite_packets=can_rewrite)
 
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the access rules of these meshes, where they differ from the tables in the kernel."""

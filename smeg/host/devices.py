@@ -35,7 +35,7 @@ def with_devices(mesh: MeshOnHost, clients: Collection[StaticClient]) -> MeshOnH
         found: list[Network] = [host_prefix(overlay_address(mesh.id, client.wireguard))]
         ipv4 = address_in_file(client)
         # Another peer has chosen the address of a device for which this host is the backup peer.
-        return [*found, IPv4Network(ipv4)] if ipv4 is not None and IPv4Network(ipv4) in mesh.numbered else found
+        return [*found, IPv4Network(ipv4)] if ipv4 is not None and IPv4Network(ipv4) in mesh.routed_devices else found
 
     with_exit = [client for client in clients if client.details and client.details.exit]
     return replace(

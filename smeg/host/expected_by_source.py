@@ -66,7 +66,7 @@ def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
 
 def _senders(layout: Layout) -> Iterator[_Sender]:
     facts = layout.facts
-    rule_sources = (rule.source for each in facts.other_rules.values() for rule in each.listed if rule.source)
+    rule_sources = (rule.source for each in facts.foreign_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]
     for address in dict.fromkeys(map(sample_of, (*rule_sources, *layout.offered, *(each.network for each in own)))):
         interface = link_at(address, facts) or _interface_towards(address, facts)

@@ -91,7 +91,7 @@ def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
 
 def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:
     routes = (route.prefix for route in facts.routes if not route.is_own and route.kind != "local")
-    rules = (rule.destination for each in facts.other_rules.values() for rule in each.listed if rule.destination)
+    rules = (rule.destination for each in facts.foreign_rules.values() for rule in each.listed if rule.destination)
     inner = (each for each in (*rules, *routes) if each.prefixlen > network.prefixlen and each[0] in network)
     return map(sample_of, (network, *islice(inner, MAX_SAMPLES - 1)))
 

@@ -53,7 +53,7 @@ class ForwardingPlan(Struct, frozen=True):
     def between_members(self, mesh: MeshOnHost, family: int) -> bool:
         if family == 6:
             return mesh.forwards_between_members
-        return mesh.phones is not None and self.is_filtered and self.layout.settings.forwarding is not Mode.NONE
+        return mesh.device_network is not None and self.is_filtered and self.layout.settings.forwarding is not Mode.NONE
 
     def beyond(self, mesh: MeshOnHost, family: int) -> bool:
         """Whether members reach networks outside the meshes through this host."""
@@ -170,7 +170,7 @@ class ForwardingPlan(Struct, frozen=True):
             beyond = beyond or (between and bool(mesh.exit_devices) and family in layout.exit_families)
             gets_queries = (layout.is_exit and beyond) or (family == 6 and bool(mesh.devices) and self.is_filtered)
             if between or beyond or gets_queries:
-                own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.phones)
+                own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.device_network)
                 routed = (each for each in (*own, *mesh.bridged, *mesh.shared) if each is not None)
                 yield Opening(
                     mesh.interface,

@@ -155,7 +155,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def device_networks(self) -> list[Network]:
-        return [mesh.phones for mesh in self.meshes if mesh.phones is not None]
+        return [mesh.device_network for mesh in self.meshes if mesh.device_network is not None]
 
     @cached_property
     def devices(self) -> list[Network]:
@@ -217,10 +217,10 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
             mesh = replace(mesh, address=None)
         if mesh.address is None:
             ipv6 = tuple(each for each in mesh.shared if each.version == 6)
-            mesh = replace(mesh, has_ipv4_exit=False, shared=ipv6, shares=(), phones=None)
+            mesh = replace(mesh, has_ipv4_exit=False, shared=ipv6, shares=(), device_network=None)
         else:
-            if mesh.phones is not None and _contains_any(mesh.phones, taken):
-                mesh = replace(mesh, phones=last_quarter(mesh.address.network) if mesh.numbered else None)
+            if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
+                mesh = replace(mesh, device_network=last_quarter(mesh.address.network) if mesh.routed_devices else None)
             taken += [mesh.address.network] if mesh.address is not None else []
         result.append(mesh)
     return result, clashes

@@ -209,16 +209,16 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
 def _with_phones(mesh: MeshOnHost, clients: Collection[StaticClient], routing: m.RoutesChanged | None) -> MeshOnHost:
     """Set the IPv4 networks of the static clients (plain WireGuard configurations, such as phones)."""
     if not clients:
-        return replace(mesh, phones=None, numbered=(), older=())
+        return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
     has_legacy_config = any(client.details is None for client in clients)
     if has_legacy_config or mesh.address is None:
-        mesh = replace(mesh, phones=ipv4.static_client_network(mesh.id))
+        mesh = replace(mesh, device_network=ipv4.static_client_network(mesh.id))
     else:
-        mesh = replace(mesh, phones=ipv4.last_quarter(mesh.address.network))
+        mesh = replace(mesh, device_network=ipv4.last_quarter(mesh.address.network))
     if routing is None:
         return mesh
-    numbered = map(ipv4.unmapped, sorted(routing.device_ipv4.values()))
-    return replace(mesh, numbered=tuple(numbered), older=routing.older_ipv4)
+    routed_devices = map(ipv4.unmapped, sorted(routing.device_ipv4.values()))
+    return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.older_ipv4)
 
 
 def _mesh_of(part: IPv6Network) -> IPv6Network:

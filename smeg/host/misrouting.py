@@ -199,7 +199,7 @@ def _describe_result(routed: RouteLookup) -> str:
 
 
 def _matching_rules(packet: Packet, facts: HostFacts) -> list[ForeignRule]:
-    listed = facts.other_rules.get(packet.destination.version, ForeignRuleSummary()).listed
+    listed = facts.foreign_rules.get(packet.destination.version, ForeignRuleSummary()).listed
     return [rule for rule in listed if rule.matches(packet, facts.user)]
 
 

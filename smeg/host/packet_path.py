@@ -337,7 +337,7 @@ def _translate_sources(layout: Layout) -> Chains:
     )
     rules = [
         *as_mapped,
-        *(rule for mesh in layout.meshes if mesh.phones is not None for rule in _masquerade_devices(mesh)),
+        *(rule for mesh in layout.meshes if mesh.device_network is not None for rule in _masquerade_devices(mesh)),
         f"iifname @inside saddr != @invited {_TO_MESH} masquerade",
         f"daddr @translated {_FROM_MESH} oifname != {MESHES} masquerade",
         # This host connects to its own mapped subnet.
@@ -356,12 +356,14 @@ def _skip_device_nat(mesh: MeshOnHost) -> str:
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
     """Masquerade devices only towards nodes of release 3, and clients from `export --static` always."""
     passing = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
-    numbered, older = (", ".join(map(str, collapsed(each, 4))) for each in (mesh.numbered, mesh.older))
-    if numbered and older:
-        yield f"ip saddr {{ {numbered} }} ip daddr {{ {older} }} {passing} masquerade"
-    if numbered:
-        yield f"ip saddr {{ {numbered} }} {passing} accept"
-    yield f"ip saddr {mesh.phones} {passing} masquerade"
+    routed_devices, needs_nat = (
+        ", ".join(map(str, collapsed(each, 4))) for each in (mesh.routed_devices, mesh.needs_nat)
+    )
+    if routed_devices and needs_nat:
+        yield f"ip saddr {{ {routed_devices} }} ip daddr {{ {needs_nat} }} {passing} masquerade"
+    if routed_devices:
+        yield f"ip saddr {{ {routed_devices} }} {passing} accept"
+    yield f"ip saddr {mesh.device_network} {passing} masquerade"
 
 
 def _kill_switch(layout: Layout) -> Chains:

@@ -48,7 +48,7 @@ def plan_host(
     is_needed = has_kill_switch or settings.answers_containers or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
         has_kill_switch=has_kill_switch,
-        packet_path=Filter(packet_path(layout), is_held=needs_owned_copy) if is_needed else None,
+        packet_path=Filter(packet_path(layout), has_owned_copy=needs_owned_copy) if is_needed else None,
         at_boot=_boot_table(layout),
         addresses={mesh.interface: mesh.address.ip for mesh in usable if mesh.address is not None},
         routes=frozenset([*_ipv4_routes(layout), *_kill_switch_routes(layout)]),
@@ -95,7 +95,7 @@ def _mtu_routes(mesh: MeshOnHost, interface_of: Mapping[Network, str]) -> Iterat
 
 
 def _own_networks(mesh: MeshOnHost) -> Iterator[IPv4Network]:
-    return filter(None, (mesh.address.network if mesh.address is not None else None, mesh.phones))
+    return filter(None, (mesh.address.network if mesh.address is not None else None, mesh.device_network))
 
 
 def _kill_switch_routes(layout: Layout) -> Iterator[HostRoute]:

@@ -59,7 +59,7 @@ def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Rou
 def _gossip_through_foreign_vpn(rule: RoutingRule, layout: Layout) -> RoutingRule:
     """Gossip uses the main table to avoid the meshes, which would also bypass a foreign VPN whose rule comes later. In
     that case, make the gossip rule jump to just before the VPN's rule instead."""
-    vpn_priority = layout.facts.overtaken.get(rule.family, 0)
+    vpn_priority = layout.facts.preempted_priority.get(rule.family, 0)
     is_for_gossip = rule.table == MAIN_TABLE and (rule.tos == _GOSSIP_CLASS or rule.priority == GOSSIP_RULE)
     bypasses_vpn = is_for_gossip and vpn_priority > INTERFACE_RULES.stop
     return replace(rule, table=0, goto=vpn_priority - 1) if bypasses_vpn else rule
@@ -82,7 +82,7 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     cannot tell a reply from a leak, so replies to the internet then stop, too."""
     if family not in layout.exit_families:
         return
-    if layout.facts.other_rules.get(family, ForeignRuleSummary()).local_priority > _LOCAL:
+    if layout.facts.foreign_rules.get(family, ForeignRuleSummary()).local_priority > _LOCAL:
         # Cilium moves the kernel's rule for the host's own addresses from 0 to 100.
         yield RoutingRule(_LOCAL, LOCAL_TABLE)
     yield RoutingRule(_MARKED, UNMARKED_TABLE, mark=EXIT_MARK)
@@ -155,7 +155,7 @@ def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
 
 def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     """Rules ahead of a foreign VPN's. They match only meshes and shared subnets, so nothing else bypasses that VPN."""
-    vpn_priority = layout.facts.overtaken.get(family)
+    vpn_priority = layout.facts.preempted_priority.get(family)
     if vpn_priority is None:
         return
     first = min(vpn_priority - PREEMPTING_PRIORITIES, _SHADOWED)

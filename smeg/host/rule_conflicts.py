@@ -49,7 +49,7 @@ class RulePreemption:
 def conflicting_vpn_problem(facts: HostFacts, families: Collection[int]) -> Problem | None:
     """The problem if a foreign VPN prevents these IP versions from using an exit node. That includes a VPN whose rule
     follows the exit node's rules, because each of the two tunnels would run through the other."""
-    for family, rules in facts.other_rules.items():
+    for family, rules in facts.foreign_rules.items():
         diversion = rules.diversion
         if family in families and diversion and (diversion.is_tunnel or diversion.priority < EXIT_RULES.stop):
             message = f"this host cannot use an exit node, because {_describe(diversion, family)}"
@@ -59,16 +59,16 @@ def conflicting_vpn_problem(facts: HostFacts, families: Collection[int]) -> Prob
 
 def rule_problems(layout: Layout) -> Iterator[Problem]:
     facts = layout.facts
-    missing = [family for family, rules in facts.other_rules.items() if not rules.has_main_rule]
+    missing = [family for family, rules in facts.foreign_rules.items() if not rules.has_main_rule]
     if missing:
         message = f"the routing rule for the main table is missing for {' and '.join(f'IPv{each}' for each in missing)}"
         commands = " && ".join(f"ip -{family} rule add priority 32766 lookup main" for family in missing)
         yield MAIN_RULE_MISSING.problem(message, commands=commands)
     if layout.ipv4_uses_exit and (problem := conflicting_vpn_problem(facts, layout.exit_families)):
         yield problem
-    for family, rules in facts.other_rules.items():
+    for family, rules in facts.foreign_rules.items():
         diversion, has_shares = rules.diversion, any(each.version == family for each in layout.remote_subnets)
-        if diversion and has_shares and diversion.priority != facts.overtaken.get(family):
+        if diversion and has_shares and diversion.priority != facts.preempted_priority.get(family):
             message = f"this host cannot reach shared subnets, because {_describe(diversion, family)}"
             yield SHARES_DIVERTED.problem(message, interface=diversion.interface)
 

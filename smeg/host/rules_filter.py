@@ -183,7 +183,7 @@ def rules_filter(
         _filter_chain("answering", "output", answering),
         _filter_chain("passing", "forward", passing),
     ]
-    return Filter("".join(text), by_source.sets | by_destination.sets, is_held=True)
+    return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
 
 
 def _towards(targets: Sequence[Target], is_subnet: bool) -> list[str]:

@@ -46,7 +46,7 @@ ip -4 -brief address
 cd /proc/sys/net; grep -H . ipv?/conf/[adlw]*/*forwarding ipv4/conf/[adlw]*/src_valid_mark ipv6/conf/[adlw]*/accept_ra
 """
 SERVING = replace(
-    HOME, phones=IPv4Network("10.7.192.0/18"), devices=DEVICE, exit_devices=DEVICE, foreign_devices=DEVICE
+    HOME, device_network=IPv4Network("10.7.192.0/18"), devices=DEVICE, exit_devices=DEVICE, foreign_devices=DEVICE
 )
 EVERYTHING = Case(
     ExitOverride(use=True, offer=True),

@@ -94,7 +94,7 @@ def random_case(random: Random) -> Case:
             has_ipv4_exit=maybe(),
             shared=some(FAR_LAN, LAN, PUBLIC, IPv4Network("192.168.0.0/16"), FAR_LAN_6, LAN_6),
             bridged=some(IPv6Network("fd0c::/64")),
-            phones=IPv4Network((mesh.address.network[0xC000], 18)) if maybe() else None,
+            device_network=IPv4Network((mesh.address.network[0xC000], 18)) if maybe() else None,
             **(
                 dict.fromkeys(("devices", "exit_devices", "foreign_devices")[: random.randrange(4)], DEVICE)
                 if mesh is HOME

@@ -55,7 +55,7 @@ def test_an_ordinary_member_changes_no_setting_rule_or_firewall_and_holds_no_tab
     plan = Case().with_facts(sysctls=sysctls(rp_filter=1)).plan()
     assert (plan.sysctls, plan.rules, plan.openings, plan.at_boot) == ({}, frozenset(), (), None)
     assert plan.packet_path is not None
-    assert not plan.packet_path.is_held
+    assert not plan.packet_path.has_owned_copy
 
 
 @pytest.mark.parametrize(
@@ -139,7 +139,7 @@ def test_every_interface_that_a_command_opens_is_guarded_by_a_held_table(random_
                 if forwarding_sysctl(link.name, family) in plan.sysctls:
                     assert plan.packet_path is not None
                     (guarded,) = (line for line in plan.packet_path.chains.split("\n") if f"set opened{family}" in line)
-                    assert plan.packet_path.is_held
+                    assert plan.packet_path.has_owned_copy
                     assert f'"{link.name}"' in guarded
 
 

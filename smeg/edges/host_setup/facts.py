@@ -68,7 +68,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         servers=(*gateways, *nameservers()),
         first_ephemeral_port=first_ephemeral_port(),
         user=os.geteuid(),
-        other_rules={family: _other_rules(ip.other_rules(family), wide, family) for family in (4, 6)},
+        foreign_rules={family: _other_rules(ip.foreign_rules(family), wide, family) for family in (4, 6)},
         mesh_ipv6=tuple(
             (at, each.ip) for at in indexes.values() for each in addresses[at] if isinstance(each, IPv6Interface)
         ),

@@ -110,7 +110,7 @@ class Tables:
         elif not error:
             self._loaded[name] = wanted
         if wanted is None or not error:
-            self.owned.ensure(name, wanted if wanted is not None and wanted.is_held else None)
+            self.owned.ensure(name, wanted if wanted is not None and wanted.has_owned_copy else None)
         return error
 
     def _table(self, name: str) -> NftablesTable:

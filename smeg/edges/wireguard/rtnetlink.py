@@ -202,7 +202,7 @@ class RouteSocket:
         found = self._all_rules(family)
         return None if found is None else [read_rule(each) for each in found if each.get("protocol") == PROTOCOL]
 
-    def other_rules(self, family: int) -> list[ForeignRule] | None:
+    def foreign_rules(self, family: int) -> list[ForeignRule] | None:
         """The foreign routing rules, including the kernel's, in order. None if the kernel has no policy routing."""
         found = self._all_rules(family)
         return (

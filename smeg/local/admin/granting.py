@@ -69,8 +69,8 @@ class GrantCommands:
 def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
     """Sign the change of a member's tags. Returns the documents and the resulting tags."""
     before = tags.merged_tags(member, context.directory.facts.settings.merged_states)
-    requested = tags.checked(arguments.get("tags", ()))
-    after = tags.changed(before.tags, requested, arguments.get("revoke") is True)
+    requested = tags.parse_tags(arguments.get("tags", ()))
+    after = tags.apply_change(before.tags, requested, arguments.get("revoke") is True)
     if not requested or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, member.certified.joined_with)

@@ -61,7 +61,7 @@ def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
     assert isinstance(invitation, InviteCertificate)
     summary = TokenSummary.of(invitation)
     documents += exempt_new_token(context, summary)
-    if token_tags := tags.checked(arguments.get("tags") or ()):
+    if token_tags := tags.parse_tags(arguments.get("tags") or ()):
         setting = tags.of_invitation(invitation.document.hash)
         documents += context.setting_signer.sign_for_token(setting, tags.value(token_tags), summary)
     response = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)

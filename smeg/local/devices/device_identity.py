@@ -49,8 +49,8 @@ def change_tags(
     """Sign the change of the tags of a device that `peer` has added. Returns the documents and the resulting tags.
     Raises `LocalError`, also if this node is no admin and something changes."""
     state = context.directory.setting(tags.of_device(peer, client))
-    before, checked = tags.merged_device_tags(client, state), tags.checked(requested)
-    after = tags.changed(before.tags, checked, revoke)
+    before, checked = tags.merged_device_tags(client, state), tags.parse_tags(requested)
+    after = tags.apply_change(before.tags, checked, revoke)
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, tags.device_admission_id(client))

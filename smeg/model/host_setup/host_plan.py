@@ -54,12 +54,12 @@ class MeshOnHost(Struct, frozen=True):
     """The IPv4 subnets that this host shares in this mesh."""
     forbidden: tuple[Network, ...] = ()
     """The prefixes that this host is configured to advertise, but may not in this mesh. `::/0` stands for the exit."""
-    phones: IPv4Network | None = None
+    device_network: IPv4Network | None = None
     """The IPv4 network of the devices that connect to this host; None if there are none."""
-    numbered: tuple[Network, ...] = ()
+    routed_devices: tuple[Network, ...] = ()
     """The IPv4 addresses of all devices that are routed without NAT. Empty if no device connects to this host."""
-    older: tuple[IPv4Network, ...] = ()
-    """The destinations that run a release without routes to `numbered`, so that NAT is still needed for them."""
+    needs_nat: tuple[IPv4Network, ...] = ()
+    """The destinations that run a release without routes to `routed_devices`, so that NAT is still needed for them."""
     devices: tuple[Network, ...] = ()
     """The addresses of the devices from `device add` that may connect to this host. They use it as their DNS server."""
     standby: frozenset[Network] = frozenset()
@@ -113,9 +113,9 @@ class HostFacts(Struct, frozen=True):
     first_ephemeral_port: int = 32768
     user: int = 0
     """The id of the user as whom the daemon runs."""
-    other_rules: Mapping[int, ForeignRuleSummary] = field(default_factory=dict)
+    foreign_rules: Mapping[int, ForeignRuleSummary] = field(default_factory=dict)
     """The foreign policy routing rules, by IP family."""
-    overtaken: Mapping[int, int] = field(default_factory=dict)
+    preempted_priority: Mapping[int, int] = field(default_factory=dict)
     """By IP family: the priority of another VPN's full-tunnel rule that the meshes' rules must precede."""
     can_rewrite_packets: bool = True
     """Whether nftables may set the address of a packet. Some kernels forbid that in a user namespace."""
@@ -130,7 +130,7 @@ class HostFacts(Struct, frozen=True):
 
     @property
     def has_ipv6_policy_routing(self) -> bool:
-        return bool(self.other_rules.get(6, ForeignRuleSummary()).listed)
+        return bool(self.foreign_rules.get(6, ForeignRuleSummary()).listed)
 
 
 class Filter(Struct, frozen=True):
@@ -140,7 +140,7 @@ class Filter(Struct, frozen=True):
     """Its chains, and the sets that only change with them."""
     sets: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The elements of large sets of addresses, by name. They can change without the chains."""
-    is_held: bool = False
+    has_owned_copy: bool = False
     """Whether the daemon also keeps a copy with `flags owner`, which other processes cannot flush."""
 
 

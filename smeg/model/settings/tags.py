@@ -90,7 +90,7 @@ def value(tags: Iterable[str]) -> bytes:
     return write_tags(tags, None)
 
 
-def checked(tags: Iterable[object]) -> frozenset[str]:
+def parse_tags(tags: Iterable[object]) -> frozenset[str]:
     """Normalise tags from user input to DNS labels. Raises `LocalError` if any of these cannot be a tag."""
     found = frozenset(label_or_text(str(tag)) for tag in tags)
     for tag in found:
@@ -104,7 +104,7 @@ def checked(tags: Iterable[object]) -> frozenset[str]:
     return _limited(found)
 
 
-def changed(before: Iterable[str], named: frozenset[str], revoke: bool) -> frozenset[str]:
+def apply_change(before: Iterable[str], named: frozenset[str], revoke: bool) -> frozenset[str]:
     """A member's tags after `named` ones are granted or revoked. Raises `LocalError`.
 
     Release 3 signed tags beyond ASCII as they were typed, and no rule matches those. Naming one removes its old
