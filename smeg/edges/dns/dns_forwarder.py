@@ -120,9 +120,8 @@ class DnsForwarder:
         now: float,
     ) -> None:
         """Forward a query to the servers in `links`, each through its interface if it has one."""
-        self._begin(
-            _Lookup(query, raw, tcp, done, self._by_preference(list(links)[:MAX_RESOLVERS], now), now, links=links)
-        )
+        ordered = self._by_preference(list(links)[:MAX_RESOLVERS], now)
+        self._begin(_Lookup(query, raw, tcp, done, ordered, now, links=links))
 
     def ask_server(
         self, server: Server, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
@@ -133,16 +132,15 @@ class DnsForwarder:
     def ask_split_dns(
         self, route: ToSplitDns, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float
     ) -> None:
-        """Forward a query to a split DNS domain's servers. `done` gets `route.corrected` of the response, or
-        SERVFAIL."""
+        """Forward a query to a split DNS domain's servers. `done` gets the rewritten response, or SERVFAIL."""
 
-        def correct(response: bytes | None) -> None:
+        def finish(response: bytes | None) -> None:
             for server in route.domain.servers:
                 if self._is_silent(route, server):
                     self.split_dns_health.query_unanswered(route, server, now)
             done(route.rewrite_answer(response, tcp))
 
-        self._ask_split_dns_servers(route, route.domain.servers, raw, tcp, correct, now)
+        self._ask_split_dns_servers(route, route.domain.servers, raw, tcp, finish, now)
 
     def _ask_split_dns_servers(
         self, route: ToSplitDns, servers: Sequence[DnsServer], raw: bytes, tcp: bool, done: OnAnswer, now: float
@@ -159,7 +157,7 @@ class DnsForwarder:
         def record(response: bytes | None) -> None:
             self.split_dns_health.tested(suspect, response is None and self._is_silent(test, suspect.server))
 
-        self._ask_split_dns_servers(test, [suspect.server], test.query.to_wire(), False, record, now)
+        self._ask_split_dns_servers(test, [suspect.server], test.query.to_wire(), tcp=False, done=record, now=now)
 
     def _is_silent(self, route: ToSplitDns, server: DnsServer) -> bool:
         """Whether all addresses of the server are demoted. False if it has none."""
@@ -217,9 +215,9 @@ class DnsForwarder:
             break
         if len(lookup.attempts) > MAX_ATTEMPTS:
             self._close(lookup.attempts[0])
-        lookup.deadline = (
-            now + FAILOVER_DELAY if lookup.untried else max(now + FAILOVER_DELAY, lookup.started_at + QUERY_TIMEOUT)
-        )
+        lookup.deadline = now + FAILOVER_DELAY
+        if not lookup.untried:
+            lookup.deadline = max(lookup.deadline, lookup.started_at + QUERY_TIMEOUT)
         if not lookup.attempts:
             self._finish(lookup, lookup.failure)
 

@@ -51,7 +51,8 @@ _PING_BYTES_RATE = 64.0
 
 
 class _Connection(Struct):
-    opened_at: float
+    started_at: float
+    """When it was accepted or, for a former member's connection, demoted."""
     address: str
     delivered: int = 0
     curve: bytes = b""
@@ -135,8 +136,7 @@ class Connections:
         self.flooded_at = -math.inf
         self.full_at = -math.inf
         """When a connection was last cut at the connection limit, without a flood."""
-        self.ended: list[ClosedConnection] = []
-        """The caller consumes and clears this list."""
+        self._closed: list[ClosedConnection] = []
 
     def __len__(self) -> int:
         return len(self._open)
@@ -194,7 +194,11 @@ class Connections:
     def closed(self, descriptor: int) -> None:
         connection = self._forget(descriptor)
         if connection is not None and connection.curve:
-            self.ended.append(ClosedConnection(connection.curve, connection.routing_id))
+            self._closed.append(ClosedConnection(connection.curve, connection.routing_id))
+
+    def take_closed(self) -> list[ClosedConnection]:
+        closed, self._closed = self._closed, []
+        return closed
 
     def _forget(self, descriptor: int) -> _Connection | None:
         connection = self._open.pop(descriptor, None)
@@ -206,7 +210,8 @@ class Connections:
         return connection
 
     def _forget_key(self, descriptor: int, curve: bytes) -> None:
-        if others := [each for each in self._by_key.pop(curve, ()) if each != descriptor]:
+        others = [each for each in self._by_key.pop(curve, ()) if each != descriptor]
+        if others:
             self._by_key[curve] = others
 
     def delivered(self, descriptor: int, size: int) -> None:
@@ -224,7 +229,7 @@ class Connections:
         if is_first:
             self._forget_key(descriptor, connection.curve)
             self._by_key.setdefault(curve, []).append(descriptor)
-            self._by_key[curve].sort(key=lambda each: self._open[each].opened_at)
+            self._by_key[curve].sort(key=lambda each: self._open[each].started_at)
             self._to_measure[descriptor] = None
             connection.curve = curve
             connection.routing_id = routing_id
@@ -239,7 +244,7 @@ class Connections:
         for descriptor, connection in self._open.items():
             if descriptor not in self._non_members and connection.curve not in members:
                 self._non_members.add(descriptor)
-                connection.opened_at = max(connection.opened_at, self._non_members_swept_at)
+                connection.started_at = max(connection.started_at, self._non_members_swept_at)
 
     def sweep(self, schedule: Schedule) -> None:
         """When due, reply to key queries, and cut connections that buffer too much or exceed the non-member timeout."""
@@ -264,7 +269,7 @@ class Connections:
             self._forget(descriptor)
             shut_down(descriptor)
             return
-        age = now - connection.opened_at
+        age = now - connection.started_at
         is_buffering = info.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
         is_expired = descriptor in self._non_members and age > self._non_member_timeout(connection, info.round_trip)
         if is_buffering or is_expired:

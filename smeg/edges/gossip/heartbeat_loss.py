@@ -30,7 +30,7 @@ class LossDetector:
         self._sent_at = self._pinged_at = self._series_ends_at = -inf
         self._pings = 0
 
-    def sent(self, lag: float, now: float) -> None:
+    def record_sent(self, lag: float, now: float) -> None:
         """Record a sent datagram. `lag` is the lag that its heartbeat reports, in seconds."""
         if now > self._sent_at + self._ping_delay:
             self._pings = 0
@@ -39,7 +39,7 @@ class LossDetector:
         # During a series of pings, the member may have missed the heartbeat that reported less lag.
         self._ping_delay = max(delay, self._ping_delay) if now < self._series_ends_at else delay
 
-    def pinged(self, now: float) -> bool:
+    def record_ping(self, now: float) -> bool:
         """Record a ping. Returns whether the datagrams are now considered lost."""
         if self._pinged_at < self._sent_at and now <= self._sent_at + self._ping_delay:
             self._pings = self._pings + 1 if now < self._series_ends_at else 1

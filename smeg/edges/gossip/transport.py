@@ -155,7 +155,7 @@ class Transport:
         return used
 
     def dialled(self) -> tuple[bytes, ...]:
-        """The keys to which this node keeps a connection, or tries to make one."""
+        """The keys that this node is connected to or dialling."""
         return tuple(self._dialler)
 
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
@@ -306,13 +306,12 @@ class Transport:
         connections = self._listener.connections
         self._policy.active_connections = connections.active
         self._policy.member_connections = connections.member_count
-        for ended in connections.ended:
-            self._sender.forget(ended.curve, ended.routing_id)
-            if remaining := connections.routing_ids(ended.curve):
-                self._sender.fall_back(ended.curve, remaining[-1])
+        for closed in connections.take_closed():
+            self._sender.forget(closed.curve, closed.routing_id)
+            if remaining := connections.routing_ids(closed.curve):
+                self._sender.fall_back(closed.curve, remaining[-1])
             else:
-                self._events.append(InboundClosed(ended.curve))
-        connections.ended.clear()
+                self._events.append(InboundClosed(closed.curve))
 
     def _read_listener(self, now: float, messages: list[Inbound]) -> None:
         socket, connections = self._listener.socket, self._listener.connections
@@ -325,7 +324,8 @@ class Transport:
             connections.delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
             try:
                 curve = proved_key(head)
-                if connections.record_sender(descriptor, curve, head.bytes, self._policy.members):
+                is_first_message = connections.record_sender(descriptor, curve, head.bytes, self._policy.members)
+                if is_first_message:
                     self._events.append(InboundOpened(curve, round_trip(descriptor)))
                     # The link works again, so do not leave messages on an outbound connection that is stale.
                     self._dialler.redial_backing_off((curve,), now)

@@ -150,13 +150,11 @@ class BeatDatagrams:
         # Bind only now: a WireGuard interface may want this UDP port, and by now the interfaces have their ports.
         if not self._sockets.listen(bind_to):
             return []
-        backoff = (
-            OFFER_FIRST_WAIT
-            if previous is None or previous.highest_counter
-            else min(OFFER_MAX_WAIT, 2 * previous.backoff)
-        )
+        backoff = OFFER_FIRST_WAIT
         if previous is not None:
             del self._inbound[old_key_id]
+            if not previous.highest_counter:
+                backoff = min(OFFER_MAX_WAIT, 2 * previous.backoff)
         key_id = os.urandom(KEY_ID_BYTES)
         inbound = self._inbound[key_id] = _Inbound(curve, os.urandom(MAC_KEY_BYTES), now, backoff)
         self._key_ids[curve] = key_id
@@ -185,10 +183,8 @@ class BeatDatagrams:
             if origin is not None and _refreshes_return_path(counter):
                 inbound.return_path = origin.without_interface()
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
-            acknowledgement = (
-                pack(PayloadKind.UDP_HEARTBEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
-            )
-            arrivals[key_id] = Arrival(inbound.curve, beats, acknowledgement, age)
+            ack = pack(PayloadKind.UDP_BEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
+            arrivals[key_id] = Arrival(inbound.curve, beats, ack, age)
         return list(reversed(arrivals.values()))
 
     def return_paths(self, curve: bytes) -> list[Destination]:
@@ -235,13 +231,11 @@ class BeatDatagrams:
         was_sent = previous is not None and previous[0] == beat and previous[1] <= outbound.sent_at
         if was_sent and len(outbound.beats) > 1 and outbound.sent_at > now - PIGGYBACK_TIME:
             return True
-        outbound.beats = {
-            hashed_mesh: last for hashed_mesh, last in outbound.beats.items() if last[1] > now - 2 * BEAT_EVERY
-        }
-        beats = [(hashed_mesh, beat) for hashed_mesh, (beat, _) in outbound.beats.items()]
+        outbound.beats = {each: (data, at) for each, (data, at) in outbound.beats.items() if at > now - 2 * BEAT_EVERY}
+        beats = [(each, data) for each, (data, _) in outbound.beats.items()]
         self._send(outbound, outbound.destination, beats[-MAX_HEARTBEATS:])
         outbound.sent_at = now
-        outbound.loss_detector.sent(outbound.lag, now)
+        outbound.loss_detector.record_sent(outbound.lag, now)
         return True
 
     def pinged(self, curve: bytes, now: float) -> None:
@@ -250,7 +244,8 @@ class BeatDatagrams:
         if outbound is None:
             return
         outbound.repeats = 0
-        if outbound.loss_detector.pinged(now):
+        is_lost = outbound.loss_detector.record_ping(now)
+        if is_lost:
             self.forget(curve)
 
     def forget(self, curve: bytes) -> None:

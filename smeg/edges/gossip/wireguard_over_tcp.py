@@ -161,8 +161,8 @@ class TunnelSockets:
         self._send(mesh, key, pack(PayloadKind.TUNNEL_PACKETS_ACK, (number, *flags)))
 
     def _accept_tunnel(self, mesh: str, key: NodeKey, now: float) -> None:
-        """Become the responder. Only reviving a lingering socket requires a request for TCP: if there is no socket,
-        this node may have restarted and forgotten the request."""
+        """Become the responder after a handshake initiation. A lingering proxy is revived only if the member has
+        requested TCP. A missing one is always opened, because a restart may have lost the request."""
         proxy = self._proxies.get((mesh, key))
         if proxy is None:
             self._get_or_open(mesh, key, now)

@@ -1,7 +1,4 @@
-"""Creates the transport's ZeroMQ ROUTER sockets and their monitors, and defines its limits and timeouts (`Limits`).
-
-In field names, a *stranger* is a CURVE key that belongs to no member.
-"""
+"""Creates the transport's ZeroMQ ROUTER sockets and their monitors, and defines its limits and timeouts (`Limits`)."""
 
 from __future__ import annotations
 
@@ -34,7 +31,7 @@ _ZERO_COPY_RECV = 10
 _OTHER_FILES = 192
 """File descriptors that a daemon needs for everything but gossip."""
 _FILES_PER_OUTBOUND = 2
-"""File descriptors that libzmq needs for each connection that it makes."""
+"""File descriptors that libzmq needs per outbound connection."""
 
 
 class Limits(Struct, frozen=True):
@@ -56,10 +53,9 @@ class Limits(Struct, frozen=True):
     """Unread messages that libzmq keeps, so at most 2 MiB. Further messages wait in the kernel and at the sender."""
     non_member_handshakes_rate: float = 20.0
     non_member_handshakes_burst: float = 40.0
-    """Handshakes with unknown keys."""
     non_member_messages_rate: float = 2.0
     non_member_messages_burst: float = 20.0
-    """Messages of one stranger. A large message counts once more for each `non_member_message_bytes`."""
+    """Per non-member key. A large message costs one more token for each `non_member_message_bytes`."""
     all_non_members_rate: float = 100.0
     all_non_members_burst: float = 200.0
     non_member_message_bytes: int = 4096

@@ -99,7 +99,7 @@ def listen_for_announcements() -> socket.socket | None:
     unauthenticated, so they should only trigger a check."""
     udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
-        # Other programs of this host may use the same port.
+        # Other processes may listen for these announcements too.
         udp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         udp.bind(ANNOUNCEMENTS)
     except OSError:

@@ -69,7 +69,8 @@ class DnsServer(TcpServer):
         with suppress(BlockingIOError):
             for _ in range(UDP_BATCH):
                 raw, source = self._udp.recvfrom(MAX_QUERY_BYTES)
-                queries.append(ReceivedQuery(raw, source_address(source[0]), False, partial(self._reply_udp, source)))
+                reply = partial(self._reply_udp, source)
+                queries.append(ReceivedQuery(raw, source_address(source[0]), tcp=False, reply=reply))
         return queries
 
     def _reply_udp(self, source: tuple[str, int], response: bytes | None) -> None:
@@ -95,7 +96,7 @@ def tcp_queries(server: TcpServer, connection: Connection, now: float) -> list[R
             connection.ended = True
         if size > MAX_QUERY_BYTES or len(unread) < 2 + size:
             break
-        queries.append(ReceivedQuery(bytes(unread[2 : 2 + size]), connection.client, True, reply))
+        queries.append(ReceivedQuery(bytes(unread[2 : 2 + size]), connection.client, tcp=True, reply=reply))
         del unread[: 2 + size]
         connection.awaited += 1
         connection.since = now

@@ -67,6 +67,7 @@ class Output:
 class Connection:
     """An ssh control master. Create one with `open`, and `close` it afterwards."""
 
+    # Set by `_log_in`.
     _socket: str
     _log: IO[str]
     _master: subprocess.Popen[bytes]

@@ -44,7 +44,7 @@ def choose_program(program: str) -> str:
     found = installed_programs()
     if len(found) == 1:
         return found[0]
-    # If two have the same version, `max` takes the program that was found first.
+    # Among equal versions, `max` keeps the first one found.
     return max(found, key=lambda path: version(path) or (0, 0, 0), default=program)
 
 
@@ -59,9 +59,9 @@ def installed_programs() -> list[str]:
     by_real_path: dict[str, str] = {}
     for candidate in found:
         if shutil.which(candidate):
-            # The same program may be found twice, through a symbolic link such as /bin.
+            # A symbolic link such as /bin may lead to the same executable twice.
             by_real_path.setdefault(os.path.realpath(candidate), candidate)
-    # Other programs may have the name "wireguard", too.
+    # An unrelated executable may also be named "wireguard".
     return [
         candidate for candidate in by_real_path.values() if Path(candidate).name == DEFAULT_NAME or version(candidate)
     ]
