@@ -183,7 +183,7 @@ class BeatDatagrams:
             if origin is not None and _refreshes_return_path(counter):
                 inbound.return_path = origin.without_interface()
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
-            ack = pack(PayloadKind.UDP_BEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
+            ack = pack(PayloadKind.UDP_HEARTBEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
             arrivals[key_id] = Arrival(inbound.curve, beats, ack, age)
         return list(reversed(arrivals.values()))
 
