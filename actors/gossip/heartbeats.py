@@ -10,7 +10,7 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.dial_back import Resolve
 from smeg.edges.gossip.heartbeat_format import mesh_hash
 from smeg.edges.gossip.transport import Transport
-from smeg.edges.gossip.udp_heartbeats import BeatDatagrams, Destination
+from smeg.edges.gossip.udp_heartbeats import Destination, HeartbeatChannel
 from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook, ConnectionTarget
 from smeg.rate_limits import TokenBucket
@@ -29,7 +29,7 @@ pinged."""
 class UdpHeartbeats:
     def __init__(self, address_book: AddressBook) -> None:
         self._address_book = address_book
-        self._datagrams = BeatDatagrams()
+        self._datagrams = HeartbeatChannel()
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
         self._reads = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)

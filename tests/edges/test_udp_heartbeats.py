@@ -24,7 +24,7 @@ from smeg.edges.gossip.udp_heartbeats import (
     OFFER_FIRST_WAIT,
     OFFER_MAX_WAIT,
     RETURN_PATH_KEEPALIVE_EVERY,
-    BeatDatagrams,
+    HeartbeatChannel,
 )
 from smeg.errors import RemoteError
 from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
@@ -46,7 +46,7 @@ class Pair:
     """A sender of heartbeats and their receiver, which can be reached at `endpoints`."""
 
     def __init__(self, stack: ExitStack) -> None:
-        self.sender, self.receiver = BeatDatagrams(), BeatDatagrams()
+        self.sender, self.receiver = HeartbeatChannel(), HeartbeatChannel()
         stack.callback(self.sender.close)
         stack.callback(self.receiver.close)
         self.port = free_port()
@@ -315,7 +315,7 @@ class Behind:
     """A client behind a router, and its peer. They have agreed on datagrams in both directions."""
 
     def __init__(self, stack: ExitStack, listens_at: str = HOST, dialled_at: str = HOST) -> None:
-        self.client, self.peer, self.port = BeatDatagrams(), BeatDatagrams(), free_port()
+        self.client, self.peer, self.port = HeartbeatChannel(), HeartbeatChannel(), free_port()
         stack.callback(self.client.close)
         stack.callback(self.peer.close)
         self.router = Router(stack, Endpoint(dialled_at, self.port))
@@ -345,7 +345,7 @@ class Behind:
         return is_enough
 
 
-def deliver(receiver: BeatDatagrams, sender: BeatDatagrams, receiver_key: bytes) -> int:
+def deliver(receiver: HeartbeatChannel, sender: HeartbeatChannel, receiver_key: bytes) -> int:
     """Wait for datagrams, and pass on the answers to them. Returns how many were accepted."""
     assert select([receiver.descriptor], [], [], PATIENCE)[0], "a datagram arrives"
     accepted = receiver.receive()

@@ -13,7 +13,7 @@ import dns.message
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.dns.dns_forwarder import DnsForwarder, is_refused, is_resolved
 from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, seal
-from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_MAX_WAIT, BeatDatagrams
+from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_MAX_WAIT, HeartbeatChannel
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, DnsServer
 from smeg.errors import RemoteError
@@ -95,7 +95,7 @@ class UdpHeartbeats(Target):
     _BEAT = Beat(1, bytes(8), 0, 0).pack(PayloadKind.BEAT.value)
 
     def __init__(self) -> None:
-        self._node, self._member, self._at, self._now = BeatDatagrams(), _udp_socket(), (HOST, free_port()), 0.0
+        self._node, self._member, self._at, self._now = HeartbeatChannel(), _udp_socket(), (HOST, free_port()), 0.0
 
     def examples(self):
         beats = b"mesh" + self._BEAT[1:]

@@ -114,7 +114,7 @@ class _Outbound(Struct):
     loss_detector: LossDetector = field(default_factory=LossDetector)
 
 
-class BeatDatagrams:
+class HeartbeatChannel:
     """One per daemon; not thread-safe. Times are monotonic seconds. `curve` is a member's public CURVE key."""
 
     def __init__(self) -> None:
