@@ -48,7 +48,7 @@ def test_use_returns_as_soon_as_the_exit_works(daemon: CannedDaemon) -> None:
 def test_an_exit_that_does_not_answer_is_reported_and_stays_set(
     daemon: CannedDaemon, or_direct: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("smeg.cli.network.exits.CHECK_FOR", 0.1)
+    monkeypatch.setattr("smeg.cli.network.exits.EXIT_CHECK_SECONDS", 0.1)
     prepare(daemon)
     daemon.answers["exit-check"] = SILENT
     done = run(daemon, "exit", "use", *or_direct)
