@@ -174,7 +174,7 @@ def serve(
         notify(STOPPING)
         stays = LEFT_BY_SIGNAL[signal.Signals(number)]
         if stays is Leftovers.TUNNELS and not os.path.exists(sys.argv[0]):
-            # The program has been uninstalled, so it could not remove the tunnels later.
+            # smeg-node has been uninstalled, so it could not remove the tunnels later.
             stays = Leftovers.NOTHING
         events.put(Shutdown(stays))
 
@@ -201,8 +201,7 @@ def serve(
 def run(
     config: Config, read: Callable[[], Config], clean_up: bool, separation: Separation = NOT_SEPARATED
 ) -> Problem | None:
-    """Wait until an earlier daemon has exited, then `serve`. `clean_up`: only remove the interfaces that it has
-    left."""
+    """Wait until an earlier daemon has exited, then `serve`. `clean_up`: only remove its leftover interfaces."""
     configure_logs(config.log_level, config.log_format)
     if separation.has_helper:
         threading.Thread(target=_exit_with_helper, name="root helper", daemon=True).start()

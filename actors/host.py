@@ -52,20 +52,18 @@ _NO_INTERNET = "its users get no answer from the internet"
 
 
 class HostActor(Actor):
-    """`folder` is the state folder."""
-
     kind = ActorKind.HOST
 
-    def __init__(self, runtime: Runtime, settings: HostSettings, folder: Path) -> None:
+    def __init__(self, runtime: Runtime, settings: HostSettings, state_dir: Path) -> None:
         super().__init__(runtime)
-        self._has_kill_switch = is_kill_switch_saved(folder)
+        self._has_kill_switch = is_kill_switch_saved(state_dir)
         self._meshes = HostMeshes(settings, self._has_kill_switch)
         self._watch = HostWatch()
         self._route_changes = RouteChanges()
         self._route_check = RouteCheck()
         self._tunnels: TunnelPackets = {}
         self._descriptors: tuple[int, ...] = ()
-        self._reconciler = HostReconciler(folder, self._log_setting)
+        self._reconciler = HostReconciler(state_dir, self._log_setting)
         self._counters = CounterCheck()
         self._direct_access = DirectAccessCheck()
         self._preemption = {4: RulePreemption(), 6: RulePreemption()}
@@ -73,8 +71,7 @@ class HostActor(Actor):
         """The interfaces that an earlier daemon has left, until the first reconciliation."""
         self._startup_ends = runtime.now() + STARTUP
         self._exit_due_at = self._startup_ends
-        """Until then, it is not reported as a problem that the kill switch kill_switch_problems traffic for lack of an
-        exit node."""
+        """Until then, `status` does not complain that the kill switch has no exit node to send traffic to."""
         self._inputs: object = None
         """The inputs of the last reconciliation."""
         self._times = CheckTimes()

@@ -1,4 +1,4 @@
-"""Keeps port mappings (PCP, UPnP) open on the router, and gives each mesh the external endpoints to publish.
+"""Keeps port mappings (PCP, NAT-PMP, UPnP) open on the router, and gives each mesh the external endpoints to publish.
 
 The calls to the router (`smeg/edges/routers/port_mapping.py`) block, so they run on a worker thread.
 """

@@ -195,7 +195,6 @@ class InterfaceHooks:
         self._poll_at = 0.0
         self._started: set[Hook] = set()
         self.failures: dict[Hook, Problem] = {}
-        """The hooks that failed when they ran last."""
         self.addresses: tuple[str, ...] = ()
         """The addresses of the interface, for the environment of the hooks."""
 
@@ -209,8 +208,7 @@ class InterfaceHooks:
         self.failures = {hook: problem for hook, problem in self.failures.items() if hooks.commands.get(hook)}
 
     def try_start(self, hook: Hook, now: float) -> bool:
-        """Start a hook, at most once in an interface's lifetime, killing any running hook. Returns whether it
-        started."""
+        """Kill any running hook and start this one, once for each interface. Returns whether it started."""
         if hook in self._started:
             return False
         self._started.add(hook)

@@ -24,7 +24,7 @@ class Backoff:
         self._random = random
         self._first = first
         self._longest = longest
-        self._calm = calm
+        self._reset_after = calm
         self._wait = 0.0
         self._last = -inf
         self.total = 0
@@ -32,7 +32,7 @@ class Backoff:
 
     def failed(self, now: float) -> float:
         """Count a failure. Returns how long to wait before the next attempt."""
-        if now - self._last > self._calm:
+        if now - self._last > self._reset_after:
             self.succeeded()
         self._last = now
         self._wait = min(self._longest, 2 * self._wait or self._first)
@@ -40,5 +40,4 @@ class Backoff:
         return self._wait * (self._random.uniform(0.5, 1.0) if self._random is not None else 1.0)
 
     def succeeded(self) -> None:
-        """Reset the wait to `first`."""
         self._wait = 0.0

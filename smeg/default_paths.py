@@ -12,8 +12,7 @@ _CONFIG = "node.yaml"
 
 
 def default_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]:
-    """The default `stateDir` and `runtimeDir`. Relative XDG paths are ignored, as the specification demands. Raises
-    `LocalError` (`no-home`)."""
+    """The default `stateDir` and `runtimeDir`. Relative XDG paths are invalid and ignored. Raises `LocalError`."""
     if root:
         return Path("/var/lib/smegmesh"), Path("/run/smegmesh")
     state = _xdg(environ, "XDG_STATE_HOME", ".local/state")
@@ -43,7 +42,6 @@ def config_files(root: bool, environ: Mapping[str, str]) -> tuple[Path, ...]:
 
 
 def control_socket(runtime_dir: Path) -> Path:
-    """The control socket in a `runtimeDir`."""
     return runtime_dir / _CONTROL_SOCKET
 
 

@@ -75,16 +75,14 @@ class Since:
     RULES: Final = 6
     """Older members are listed as not enforcing the rules: `smeg/answers/access/rules.py`."""
     IPV4: Final = 6
-    """Older members have no IPv4 address, so they take no part in resolving address conflicts:
-    `smeg/model/addressing/seniority.py`."""
+    """Older members have no IPv4 address, and no part in address conflicts: `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
     """A dial-back to an older member includes no ping through the mesh: `smeg/local/connectivity/dial_backs.py`."""
 
     # Release 4 speaks version 7.
 
     STATE_PARTS: Final = 7
-    """Older members get the initial state as `FULL_STATE`, without `STATE_PART` and `TAKEN_HOST_NUMBERS`:
-    `smeg/membership/state_transfer.py`."""
+    """Older members get the initial state as `FULL_STATE`, not in chunks: `smeg/membership/state_transfer.py`."""
     SENIORITY: Final = 7
     """While a member with IPv4 is older, the lower key keeps a contested address, instead of the earlier holder:
     `smeg/model/addressing/seniority.py`, `smeg/routing/claims.py`."""
@@ -97,7 +95,7 @@ class Since:
     EXIT_DNS: Final = 7
     """Older exit nodes forward DNS in the kernel, so their daemon may be down: `smeg/routing/faulty_exits.py`."""
     BACKUP_PEERS: Final = 7
-    """Older members cannot be the backup peer of a device, and know only its first peer:
+    """Older members know only a device's primary peer, and cannot be its backup:
     `smeg/local/devices/backup_peers.py`."""
     DEVICE_STATUS: Final = 7
     """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
@@ -116,8 +114,7 @@ class Since:
     back: `smeg/interface/diagnoser.py`. They are not told that their sequence numbers are stale, either:
     `smeg/paths/agreements/core.py`."""
     UNDIALLABLE_PEERS: Final = 8
-    """Older peers do not repair their tunnels when they are asked to, so they count as diallable:
-    `smeg/documents/records.py`."""
+    """Older peers cannot repair a tunnel on request, so they count as diallable: `smeg/documents/records.py`."""
     DUPLICATE_CHECK: Final = 8
     """Older members are not asked to forward the hellos that detect a duplicate identity:
     `smeg/local/identity/reflectors.py`. An older duplicate is detected only by its documents:

@@ -81,7 +81,6 @@ def seconds(text: str) -> float:
 
 
 def _duration_error(normalized: str) -> str:
-    """The reason why a text is not a duration."""
     if _is_number(normalized):
         return f"has no unit ({_join_with_or(f'{normalized}{unit}' for unit in 'smhd')})"
     if re.fullmatch(r"[0-9]+(:[0-9]+)+", normalized):

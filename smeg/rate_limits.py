@@ -71,8 +71,7 @@ class TokenBuckets:
         return tokens <= self._burst if bucket is None else bucket.has(now, tokens)
 
     def take(self, key: bytes, now: float, tokens: float = 1.0) -> bool:
-        """Consume `tokens` from the bucket of `key`, and only if that succeeds from the total. Returns whether both
-        did."""
+        """Consume `tokens` from the bucket of `key`, and on success from the total. Returns whether both had them."""
         bucket = self._buckets.get(key)
         if bucket is None:
             bucket = self._buckets[key] = TokenBucket(self._rate, self._burst)

@@ -7,8 +7,7 @@ from json import detect_encoding
 from unicodedata import category, name
 
 _SHAPING = re.compile("[\u061c\u200c-\u200f\U000e0020-\U000e007f]")
-"""Zero-width characters that affect their neighbours: joiners, bidirectional marks, and the tag letters of emoji
-flags."""
+"""Zero-width characters that affect their neighbours: joiners, bidirectional marks, and emoji tag letters."""
 UNDECODED = re.compile("[\udc80-\udcff]")
 """The lone surrogates with which `decode` represents bytes that are not UTF-8."""
 _QUOTES = str.maketrans(
@@ -61,7 +60,6 @@ def with_straight_quotes(text: str) -> str:
 
 
 def without_shaping(text: str) -> str:
-    """`text` without characters that only shape their neighbours."""
     return _SHAPING.sub("", text)
 
 

@@ -47,8 +47,7 @@ class PayloadKind(bytes, Enum):
     CLOCK = b"U"
     """The sender's Unix time in seconds, 8 bytes."""
     JOIN_REQUEST = b"A"
-    """From a joining node: the certificates of the admin, of the invite and of the node, and a proof that it holds
-    the WireGuard key."""
+    """The certificates of the admin, the invite and the joining node, and a proof that it holds its WireGuard key."""
     CREDENTIAL_REQUEST = b"a"
     """A joining node asks a peer that its invitation token does not list to prove its membership. Items: the
     certificates of the admin and of the invite, and a signature by the invite's key."""
@@ -78,8 +77,7 @@ class PayloadKind(bytes, Enum):
     STATE_UPDATES = b"V"
     """Reports that members are dead or alive: see `liveness.member_states.StateUpdate`."""
     PRUNED_EPHEMERALS = b"d"
-    """Without items, a request. The response lists the ephemeral members that the sender has pruned, and for how
-    long."""
+    """The ephemeral members that the sender has pruned, and for how long. Without items, a request for that list."""
     PATH_MESSAGE = b"T"
     """One step of the path negotiation between two members: see `smeg/paths/agreements/path_messages.py`."""
     DIAL_BACK_REQUEST = b"O"

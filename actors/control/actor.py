@@ -52,14 +52,11 @@ from smeg.schedule import Schedule
 REQUEST_TIMEOUT = 60.0
 """Seconds that another actor has to answer a request."""
 MAX_WAITING = 256
-"""Requests that may wait for an answer."""
 LOADING_TIMEOUT = 5.0
 """Seconds that a request waits for the first states of a starting mesh."""
 
 
 class _Pending(Struct, frozen=True):
-    """A request that has not been answered yet."""
-
     client: bytes
     command: Command
     since: float
@@ -143,7 +140,6 @@ class ControlActor(Actor):
             self._server.close()
 
     def _check_actors(self, schedule: Schedule) -> None:
-        """Feed the watchdog, unless an actor is stuck."""
         if self._registry is not None:
             self._stuck_actors.act(self._registry.slots, schedule)
         if not self._stuck_actors.found:

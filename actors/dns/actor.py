@@ -72,9 +72,8 @@ class DnsActor(Actor):
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
-        self._resolved = (
-            ResolvedLinks(fallback=FallbackMonitor(self._listening, self._log_resolved_error)) if resolved else None
-        )
+        fallback = FallbackMonitor(self._listening, self._log_resolved_error) if resolved else None
+        self._resolved = ResolvedLinks(fallback=fallback) if fallback is not None else None
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._external = ExternalQueries(upstream, self._listening)
@@ -83,7 +82,6 @@ class DnsActor(Actor):
             self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered
         )
         self._decision = Decision({}, ())
-        """The last decision about the short names."""
         self._check = NameCheck(self, self._is_resolver_ready) if checks_resolver else None
         self._served_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         self._undecided: frozenset[str] = frozenset()
@@ -186,7 +184,6 @@ class DnsActor(Actor):
                 self._external.forward(choice, query, now)
 
     def _listen(self, now: float) -> None:
-        """Listen at all addresses where this actor does not listen yet."""
         self._retry_at = None
         for address in self._addresses:
             if address in self._servers:

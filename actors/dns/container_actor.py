@@ -68,9 +68,8 @@ class ContainerDnsActor(Actor):
         self._listen_at: float | None = None
         """None at first: after a restart, the Host actor reports the bridges only once the meshes are known."""
         self._bind_problem: Problem | None = None
-        self._rate_limit = TokenBuckets(
-            RATE_PER_CONTAINER, BURST_PER_CONTAINER, TokenBucket(RATE, BURST), _MAX_CONTAINERS
-        )
+        total = TokenBucket(RATE, BURST)
+        self._rate_limit = TokenBuckets(RATE_PER_CONTAINER, BURST_PER_CONTAINER, total, _MAX_CONTAINERS)
         self._pending = PendingQueries()
         self._waiting: dict[tuple[bytes, bool], list[OnAnswer]] = {}
         """The callbacks of each upstream query in flight, by the query without its id, and whether it is TCP."""
@@ -153,8 +152,7 @@ class ContainerDnsActor(Actor):
                 self._ask(choice, raw, tcp, lambda answer: reply(choice.rewrite_answer(answer)), now)
 
     def _ask(self, to: ToResolvers | ToUpstream, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
-        """Coalesce equal queries. This also breaks the loop if the host's resolver is a container that asks this
-        actor."""
+        """Coalesce equal queries. This also breaks the loop if the resolver is a container that asks this actor."""
         key = raw[2:], tcp
 
         def finish(answer: bytes | None) -> None:

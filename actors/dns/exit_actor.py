@@ -100,7 +100,6 @@ class ExitDnsActor(Actor):
         self._device_server = device_server
         self._device_server_health = UpstreamHealth()
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
-        """By mesh id."""
         self._bound: dict[int, _BoundInterface] = {}
         """By interface index, which changes when an interface is recreated."""
         self._rate_limit = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_USERS)

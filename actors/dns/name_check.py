@@ -28,8 +28,6 @@ POLL_SLACK = 2.0
 
 
 class Probe(Struct, frozen=True):
-    """How to check one domain."""
-
     networks: Collection[IPv4Network | IPv6Network]
     """A correct answer has an address in one of these networks."""
     name_in_file: str | None = None

@@ -22,8 +22,7 @@ _NEGOTIATION = (PayloadKind.UDP_HEARTBEAT_OFFER, PayloadKind.UDP_HEARTBEAT_ACK, 
 MAX_READS_PER_SECOND = 20
 """Above this rate, datagrams are read in batches, because a wake-up costs several times as much as a heartbeat."""
 PAUSE_SECONDS = 0.1
-"""The time between two batches. It causes no false suspicion, because the socket is drained before a member is
-pinged."""
+"""The time between two batches. It causes no false suspicion: the socket is drained before a member is pinged."""
 
 
 class UdpHeartbeats:

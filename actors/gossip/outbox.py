@@ -108,7 +108,6 @@ class Outbox:
         return False
 
     def flush(self, curve: bytes) -> None:
-        """Send the messages that have waited for this connection."""
         if held := self._held.pop(curve, None):
             for message in held.messages:
                 self._transmit(curve, message)

@@ -59,8 +59,7 @@ class Node(Actor):
         finished: Callable[[Problem | None], None],
         clean_up_only: bool = False,
     ) -> None:
-        """`finished` gets the daemon's result. `clean_up_only`: only remove an earlier daemon's interfaces, and
-        exit."""
+        """`finished` gets the result. `clean_up_only`: only remove an earlier daemon's interfaces, and exit."""
         super().__init__(runtime)
         self._finished = finished
         self._clean_up_only = clean_up_only
@@ -226,7 +225,6 @@ class Node(Actor):
                 self._supervisor.tell((ActorKind.CONTROL, ""), entry.announcement())
 
     def _on_loaded(self, loaded: m.Loaded, now: float) -> list[Message]:
-        """The Store has read the state folder."""
         if self._factory.keys is not None:
             # The Store was restarted. Requests to its predecessor may be lost, so they are repeated.
             requests = [request for entry in self._meshes.values() for request in entry.store_requests()]

@@ -78,11 +78,10 @@ def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[A]]:
 def dispatch(context: CommandContext) -> list[Message]:
     """Validate the arguments, and run the command's handler or forward the request. Raises `LocalError`."""
     command = find(context.request.command, context.request.arguments)
-    context = replace(
-        context, request=replace(context.request, arguments=validate_arguments(command, context.request.arguments))
-    )
+    arguments = validate_arguments(command, context.request.arguments)
+    context = replace(context, request=replace(context.request, arguments=arguments))
     if command in HANDLERS:
-        return HANDLERS[command](context, context.request.arguments)
+        return HANDLERS[command](context, arguments)
     if command.actor == "host":
         return context.reloading.apply_override(context.request, context.now)
     if command.actor in _ACTORS_OF_MESH:
@@ -182,6 +181,5 @@ def _note_backup(context: CommandContext, arguments: BackupWrittenRequest) -> li
 
 @handles(ROOT_EXPORTED)
 def _note_export(context: CommandContext, arguments: InMesh) -> list[Message]:
-    return context.to_store(
-        m.NoteExport(context.request.request_id, context.meshes.find_running(arguments["mesh"]).stored.id)
-    )
+    mesh = context.meshes.find_running(arguments["mesh"]).stored.id
+    return context.to_store(m.NoteExport(context.request.request_id, mesh))

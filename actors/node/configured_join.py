@@ -61,8 +61,6 @@ class ConfiguredJoin:
         token = self._token
         return token is not None and token.mesh not in self._no_rejoin and self._runtime.wall() < token.invite.deadline
 
-    # The markers that prevent rejoining.
-
     def load_markers(self) -> None:
         """Call this once the state folder is open. Raises `LocalError`."""
         if (no_rejoin_markers := self._factory.environment.no_rejoin_markers) is not None:
@@ -89,8 +87,6 @@ class ConfiguredJoin:
                 no_rejoin_markers.save(mesh, stays_out)
         except LocalError as error:
             self._runtime.log("error", "not saved whether to join again", mesh=mesh, problem=str(error.problem))
-
-    # Joining.
 
     def act(self, schedule: Schedule) -> None:
         if not self._source:

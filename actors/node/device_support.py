@@ -1,5 +1,4 @@
-"""Decides whether the daemon must serve DNS to devices (plain WireGuard clients, such as phones), and rejects a new
-device that this host could not serve."""
+"""Decides whether this host must serve DNS to devices (such as phones), and rejects devices that it cannot serve."""
 
 from __future__ import annotations
 

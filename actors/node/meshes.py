@@ -248,7 +248,6 @@ class Meshes(dict[str, MeshEntry]):
         return [entry for entry in self.values() if entry.is_ephemeral and entry.phase is MeshPhase.RUNNING]
 
     def show_ended(self, ended: EndedMesh, now: float) -> None:
-        """Let `status` show why a mesh has ended on this node."""
         remaining = ended.at + END_SHOWN_FOR - self._runtime.wall()
         if all(entry.is_ending for entry in self.values()):
             self._problems.add(ended.problem, inf, ended.mesh)

@@ -22,6 +22,7 @@ _OVERRIDE_FILE = "renamed"
 
 @precheck(RENAME)
 def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
+    """Runs in the Control actor, which knows all members, before the command is forwarded."""
     name, own = _validated_label(arguments["name"]), query.dashboard.node
     for view in query.dashboard.meshes.values():
         if own in view.table and view.table[own].record.name == name:

@@ -47,8 +47,7 @@ HOLD_TUNNELS = frozenset({ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS})
 
 class StagedStop:
     def __init__(self, supervisor: Supervisor, meshes: Meshes, stays: m.Leftovers, problem: Problem | None) -> None:
-        """`stays`: what to leave for the next daemon. `problem`: why the daemon exits; None if the user asked for
-        it."""
+        """`stays`: what to leave for the next daemon. `problem`: why the daemon exits; None for a signal."""
         self.stays = stays
         self.problem = problem
         self._supervisor = supervisor

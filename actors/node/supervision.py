@@ -55,8 +55,6 @@ class Supervisor:
         self._children: dict[Slot, Child] = {}
         self._last_id = 0
 
-    # The state of the slots.
-
     @property
     def slots(self) -> list[Slot]:
         return list(self._children)
@@ -100,7 +98,6 @@ class Supervisor:
         )
 
     def problems(self) -> list[Problem]:
-        """One for each actor that waits for its restart."""
         return [
             ACTOR_DOWN.problem(f"{short_name(slot)} is restarting: {child.last_error}")
             for slot, child in self._children.items()
@@ -110,11 +107,8 @@ class Supervisor:
     def _children_in(self, slots: Iterable[Slot]) -> list[Child]:
         return [self._children[slot] for slot in slots if slot in self._children]
 
-    # Starting, and sending messages.
-
     def start(self, actor: Actor) -> Address:
-        """Start an actor. It begins to work when it gets its first `ActorRegistry`, with the other actors'
-        addresses."""
+        """The actor begins to work when it gets its first `ActorRegistry`, with the other actors' addresses."""
         slot = (actor.kind, actor.mesh)
         self._last_id += 1
         actor.address.actor_id = self._last_id
@@ -143,8 +137,6 @@ class Supervisor:
         self._children[slot].fallback_replies.append(fallback)
         self.tell(slot, request)
         return []
-
-    # Stopping.
 
     def release(self, slots: Collection[Slot]) -> None:
         """Tell these actors to remove their external state. Actors that are stopping are skipped."""

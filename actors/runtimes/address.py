@@ -34,8 +34,6 @@ class ActorKind(StrEnum):
 
 
 class CurrentMessage(NamedTuple):
-    """The message that an actor is handling."""
-
     number: int
     """A sequence number for each actor."""
     message: str
@@ -53,7 +51,6 @@ class Address(Protocol):
     actor_id: int
     """Differs for each actor that the supervisor starts. 0 for an actor without a supervisor."""
     alive: bool
-    """False as soon as the actor has ended or failed."""
 
     @property
     def dropped(self) -> int:

@@ -96,7 +96,6 @@ class Actor(Scheduled):
         self.emit(self.handle(message, now))
 
     def end(self) -> None:
-        """Stop, after a `Stop` message."""
         self._finish(ActorStopped(self.name, self.address.actor_id))
 
     def fail(self, failure: Exception) -> None:
@@ -116,8 +115,6 @@ class Actor(Scheduled):
             self.runtime.failed(self.name, failure)
         if self.supervisor is not None:
             self.supervisor.tell(report)
-
-    # Delivery.
 
     def emit(self, messages: Iterable[Message]) -> None:
         """Send each message to all actors that listen to its type. A state is only sent if it has changed."""

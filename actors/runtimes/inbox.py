@@ -29,7 +29,6 @@ class WaitingMessages:
         """The states that came after everything in `_queue`, in order. Only these can still be replaced."""
         self._gossip = WaitingGossip()
         self.dropped = 0
-        """The number of messages for which there was no room."""
 
     def __len__(self) -> int:
         return len(self._queue) + len(self._newest_states)

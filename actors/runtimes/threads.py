@@ -26,8 +26,7 @@ from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
 
-MAX_WAIT = 3600.0
-"""Seconds that a thread waits at most."""
+MAX_WAIT = 3600.0  # seconds
 HELPERS = frozenset({ActorKind.HEARTBEAT, ActorKind.PATHS})
 """These actors never block, so they can defer waking the Gossip actor until they have handled their own messages. If it
 hangs on their thread, nothing more is lost, because they cannot work without it."""
@@ -236,7 +235,7 @@ class ThreadedRuntime:
 
     def failed(self, name: str, failure: Exception) -> None:
         if isinstance(failure, LocalError):
-            # This is not a bug in the program, so a traceback would not run_inline.
+            # This is not a bug, so a traceback would not help.
             problem = failure.problem
             log("error", "actor failed", {"actor": name, "code": problem.code, "problem": str(problem)})
         else:

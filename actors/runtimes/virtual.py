@@ -178,7 +178,6 @@ class VirtualHost:
         self.wall_error = 0.0
         """The seconds by which the host's wall clock is ahead."""
         self.stopped = False
-        """Whether the host's actors are paused. See `stop`."""
         self.processor: Processor | None = None
         """None if messages take no virtual time."""
         self._inboxes: list[VirtualInbox] = []
@@ -231,7 +230,6 @@ class VirtualHost:
 
     @property
     def actors(self) -> list[Addressable]:
-        """The actors that have not ended."""
         return [inbox.actor for inbox in self._inboxes if inbox.alive]
 
     def drift(self, rate: float) -> None:
@@ -293,8 +291,7 @@ class VirtualRuntime:
         self.call(max(time, self.time), _call, event)
 
     def call(self, time: float, event: Callable[[Any], None], argument: Any) -> None:
-        """Call `event(argument)` at this virtual time, which must not be in the past. Unlike `at`, this needs no
-        closure."""
+        """Like `at`, but needs no closure for the argument. `time` must not be in the past."""
         heappush(self._events, (time, next(self._event_numbers), event, argument))
 
     def run(self, until: float, stop: Callable[[], bool] | None = None) -> bool:

@@ -345,7 +345,6 @@ class ActorRegistry:
         return [(kind, mesh) for kind in kinds for mesh in (meshes if kind in MESH_ACTORS else [""])]
 
     def addresses(self, message: Message) -> tuple[Address, ...]:
-        """The addresses of the running actors that listen to `message`."""
         channel = message.channel if isinstance(message, m.Received) else None
         # `SaveMesh` has the whole mesh instead of its id.
         mesh = "" if isinstance(message, m.SaveMesh) else getattr(message, "mesh", "")

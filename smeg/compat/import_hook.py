@@ -93,6 +93,5 @@ class _Finder:
 
 
 def install() -> None:
-    """Make the old names importable."""
     if _Finder not in sys.meta_path:
         sys.meta_path.insert(0, _Finder)

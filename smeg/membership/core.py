@@ -2,8 +2,8 @@
 
 1. A document arrives by gossip (`Received`), or this node has signed and saved it (`Publish`).
 2. `document_store.py` verifies and merges it, and `roster.py` recomputes the members.
-3. A new document goes to disk (`Learned`), and to the gossip neighbours (`rumours.py`). An eviction also goes directly
-   to the evicted node.
+3. A new document goes to disk (`DocumentsLearned`), and to the gossip neighbours (`rumours.py`). An eviction also goes
+   directly to the evicted node.
 4. When the inbox is empty, `snapshots.py` sends the changed state to the other actors (`MembersChanged`,
    `FactsChanged`). During a burst of updates, snapshots are batched (`join_bursts.py`).
 

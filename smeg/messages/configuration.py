@@ -48,8 +48,6 @@ class SelfConfigured(Struct, frozen=True):
 
 
 class InterfaceConfigured(Struct, frozen=True):
-    """The settings for the interface of a mesh."""
-
     mesh: str
     mtu: int
     keepalive: int

@@ -22,8 +22,7 @@ class Request:
     arguments: Mapping[str, Any] = field(repr=False)
     """These may contain a token, so they are never logged."""
     result: Mapping[str, Any] | None = field(default=None, repr=False)
-    """Set if the Node actor has already executed the command. The Host actor replies with it once it has taken
-    effect."""
+    """Set if the Node actor has executed the command. The Host actor sends it once the change is in effect."""
     dns_zone: str = ""
     mesh_zones: tuple[str, ...] = ()
     """For commands on DNS records, the Node actor adds this host's `dnsZone` and the zones of all its meshes."""

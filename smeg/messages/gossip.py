@@ -46,9 +46,8 @@ class Received(Struct, frozen=True):
     curve: bytes
     payload: bytes
     address: str = ""
-    """The source address of the connection. This and `rtt` are only set for `DIAL_BACK`."""
+    """The source address of the connection. This and the connection's `rtt` are only set for `DIAL_BACK`."""
     rtt: RoundTrip = UNKNOWN_RTT
-    """The round-trip time of the connection."""
     arrived_at: float | None = None
     """For a message that was not read at once: an upper bound of its arrival time, in monotonic seconds."""
 
@@ -93,8 +92,7 @@ class SendToKeyHolders(Struct, frozen=True):
 
 
 class DuplicateCheckContacts(Struct, frozen=True):
-    """The members that reflect this daemon's hellos to any other daemon with the same keys. Each change starts a new
-    check."""
+    """The members that reflect this daemon's hellos to other daemons with its keys. A change starts a new check."""
 
     mesh: str
     contacts: tuple[Contact, ...]
@@ -156,7 +154,7 @@ class MembersFoundAt(Struct, frozen=True):
 
 
 class DialBack(Struct, frozen=True):
-    """Test whether a member can be dialled at the endpoints in its record."""
+    """Test whether a member can be dialled at the endpoints in its record. `rtt` is that of its connection."""
 
     mesh: str
     member: Member
@@ -167,7 +165,6 @@ class DialBack(Struct, frozen=True):
     secret: Secret
     """A temporary private key, from which the member's WireGuard expects one handshake."""
     rtt: RoundTrip = UNKNOWN_RTT
-    """The round-trip time of the member's connection to this node."""
     pinged: str = ""
     """The member's mesh address, if the member also asks for a ping through the tunnel."""
 
@@ -193,8 +190,6 @@ class DialBackResult(Struct, frozen=True):
 
 
 class DialledBack(Struct, frozen=True):
-    """The result of a `DialBack`."""
-
     mesh: str
     member: NodeKey
     number: int
@@ -336,7 +331,6 @@ class AddressesFound(Struct, frozen=True):
     """The addresses at which others can probably reach this host have changed."""
 
     local: tuple[str, ...]
-    """The host's own addresses, as in `GossipReady`."""
     seen: tuple[str, ...]
     """This host's addresses as other members observe them (as in STUN), if enough of them agree."""
 

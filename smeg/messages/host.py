@@ -26,8 +26,7 @@ class StaleInterfacesFound(Struct, frozen=True):
 
 
 class ForwardingNeeded(Struct, frozen=True):
-    """Whether this node forwards IPv6 packets between members: as a bridge, for devices, or as a relay that
-    decrypts."""
+    """Whether this node forwards IPv6 between members: as a bridge, for devices, or as a relay that decrypts."""
 
     mesh: str
     between_members: bool

@@ -26,7 +26,7 @@ class DevicesSeen(Struct, frozen=True):
 
     mesh: str
     handshakes: Mapping[bytes, int]
-    """The time of the last handshake, in seconds since 1970."""
+    """The Unix time of the last handshake."""
     calling: Mapping[bytes, int]
     """The entries of `DevicesServed.standby` whose device has connected to this node during that generation."""
 

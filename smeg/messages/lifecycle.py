@@ -74,8 +74,6 @@ class ActorState(Struct, frozen=True):
 
 
 class SupervisorReport(Struct, frozen=True):
-    """The states of all actors of the daemon."""
-
     actors: tuple[ActorState, ...]
 
 

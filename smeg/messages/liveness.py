@@ -53,7 +53,6 @@ class ReplicasCompared(Struct, frozen=True):
     root: bytes
     """Digest of this node's replica."""
     agreeing: frozenset[NodeKey]
-    """The members with the same replica."""
     others: frozenset[NodeKey]
     """The members with a different replica, and those without such a heartbeat."""
 
@@ -66,8 +65,7 @@ class DetectionTimes(Struct, frozen=True):
 
 
 class HostProbeNeeded(Struct, frozen=True):
-    """A client is silent and cannot be dialled, so the WireGuard device actor has to probe its host through the
-    tunnel."""
+    """A client is silent and cannot be dialled, so its host has to be probed through the WireGuard tunnel."""
 
     mesh: str
     member: NodeKey

@@ -18,8 +18,6 @@ from smeg.replacing import replace
 
 
 class MembersChanged(Struct, frozen=True):
-    """The members of a mesh."""
-
     mesh: str
     members: Members
     """Without hidden members: ephemeral members that have been offline for `hideAfter`."""

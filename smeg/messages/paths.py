@@ -140,14 +140,11 @@ class NoKeyReason(Enum):
 
 
 class PresharedKey(Struct, frozen=True):
-    """The state of the preshared key of one tunnel."""
-
     since: float | None = None
     """When the two ends agreed on the key, in monotonic seconds. None without a key, or for an adopted one."""
     used: bool = False
     """Whether there was a handshake since the two ends first had a key."""
     no_key_reason: NoKeyReason | None = None
-    """The reason if there is no key."""
 
 
 class PresharedKeys(Struct, frozen=True):
@@ -175,8 +172,7 @@ class PresharedApplied(Struct, frozen=True):
     mesh: str
     keys: Mapping[bytes, Secret]
     wanted: int
-    """The version of the `PresharedWanted` that was applied; 0 if the interface still has the keys of an earlier
-    daemon."""
+    """The version of the applied `PresharedWanted`; 0 while the interface has the keys of an earlier daemon."""
 
 
 class SendTestStep(Struct, frozen=True):

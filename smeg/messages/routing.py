@@ -45,8 +45,7 @@ class RoutesChanged(Struct, frozen=True):
 
 
 class AdvertisementsChanged(Struct, frozen=True):
-    """Everything that this node advertises into a mesh. The last hop of each route is this node's own, and not signed
-    yet."""
+    """All routes that this node advertises into a mesh. The last hop of each is this node's, and still unsigned."""
 
     mesh: str
     advertisements: Mapping[IPv6Network, Advertisement]
@@ -69,8 +68,7 @@ class AdvertisementsChanged(Struct, frozen=True):
 
 
 class OwnCertificates(Struct, frozen=True):
-    """The certificates by which this node is a member of a mesh, issuers first. They prove it to nodes outside the
-    mesh."""
+    """This node's certificate chain in a mesh, issuers first. It proves the membership to nodes of other meshes."""
 
     mesh: str
     certificates: tuple[bytes, ...]

@@ -28,5 +28,4 @@ _REMEDY_BY_OUTPUT = {
 
 
 def nft_remedy(error: str) -> str:
-    """The name of the remedy for an error from running `nft`."""
     return next((remedy for fragment, remedy in _REMEDY_BY_OUTPUT.items() if fragment in error), DEFAULT_REMEDY)
