@@ -11,20 +11,20 @@ RESET_AFTER = 60.0
 
 
 class Backoff:
-    """The wait doubles from `first` to `longest`, and is reset after `calm` seconds without a failure. With `random`,
-    jitter shortens each wait by up to half, so that nodes do not retry in step. All times are in seconds."""
+    """The wait doubles from `first` to `longest`, and is reset after `reset_after` seconds without a failure. With
+    `random`, jitter shortens each wait by up to half, so that nodes do not retry in step. All times are in seconds."""
 
     def __init__(
         self,
         random: Random | None = None,
         first: float = FIRST_WAIT,
         longest: float = LONGEST_WAIT,
-        calm: float = RESET_AFTER,
+        reset_after: float = RESET_AFTER,
     ) -> None:
         self._random = random
         self._first = first
         self._longest = longest
-        self._reset_after = calm
+        self._reset_after = reset_after
         self._wait = 0.0
         self._last = -inf
         self.total = 0

@@ -120,7 +120,7 @@ class ConfiguredJoin:
         if self._backoff is None:
             # The machines of a fleet start at the same moment, and the jitter keeps them from retrying in step.
             random = self._runtime.random("configured-join")
-            self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, calm=10 * LONGEST_WAIT_SECONDS)
+            self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, reset_after=10 * LONGEST_WAIT_SECONDS)
         wait = self._backoff.failed(now)
         if problem.code == "no-answer":
             wait = min(wait, wait * LONGEST_SILENT_WAIT_SECONDS / LONGEST_WAIT_SECONDS + 1.0)

@@ -63,7 +63,9 @@ class UplinkMonitor:
         self._unanswered: set[str] = set()
         self._first_at = self._last_at = 0.0
         self._answered_at = -inf
-        self._backoff = Backoff(first=FORGET_SECONDS, longest=LONGEST_FORGET_SECONDS, calm=4 * LONGEST_FORGET_SECONDS)
+        self._backoff = Backoff(
+            first=FORGET_SECONDS, longest=LONGEST_FORGET_SECONDS, reset_after=4 * LONGEST_FORGET_SECONDS
+        )
         self._forget_after = FORGET_SECONDS
 
     def record(self, increments: Counter[str], now: float) -> None:
