@@ -90,7 +90,11 @@ class Leadership:
 
     def _is_calm(self, at: float) -> bool:
         # Members of older versions expect an epoch in every interval, and would prune the leader.
-        if not self._has_heartbeats or not self._recipients.members.all_support_calm or self._isolation.is_active:
+        if (
+            not self._has_heartbeats
+            or not self._recipients.members.all_support_idle_epochs
+            or self._isolation.is_active
+        ):
             return False
         return at > self._last_change_at + CALM_AFTER_INTERVALS * self._interval
 

@@ -135,7 +135,8 @@ class Members(Mapping[NodeKey, Member]):
         self.rekeyed: frozenset[NodeKey] = frozenset()
         """The members that have replaced their WireGuard key, whether or not the former key is still valid."""
         self.metered: frozenset[NodeKey] = NOBODY
-        """The clients on metered links. Empty unless `all_support_calm`: older members would declare them dead."""
+        """The clients on metered links. Empty unless `all_support_idle_epochs`: older members would declare them
+        dead."""
 
     @classmethod
     def of(cls, members: Mapping[NodeKey, Member]) -> Members:
@@ -168,8 +169,10 @@ class Members(Mapping[NodeKey, Member]):
         result._by_curve = _reindex(self._by_curve, _curve, changed, self._table, result._table)
         result._by_wireguard = _reindex(self._by_wireguard, _wireguard, changed, self._table, result._table)
         result._by_address = _reindex(self._by_address, _address, changed, self._table, result._table)
-        if result.all_support_calm:
-            result.metered = _subset(self.metered, changed if self.all_support_calm else result._table, _is_metered)
+        if result.all_support_idle_epochs:
+            result.metered = _subset(
+                self.metered, changed if self.all_support_idle_epochs else result._table, _is_metered
+            )
 
         result._rings = self._rings
         has_same_roles = result.ranks is self.ranks and result._clients is self._clients
@@ -249,7 +252,7 @@ class Members(Mapping[NodeKey, Member]):
         return self._oldest_protocol < Since.EPHEMERAL
 
     @property
-    def all_support_calm(self) -> bool:
+    def all_support_idle_epochs(self) -> bool:
         """Whether all members accept the longer refresh and heartbeat intervals of idle meshes and metered clients."""
         return self._oldest_protocol >= Since.IDLE_EPOCHS
 
