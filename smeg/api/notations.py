@@ -118,7 +118,6 @@ def _invitation(text: str) -> str:
 INTEGER = FromText(notation.whole_number, "[0-9]{1,9}")
 SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
 DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
-"""Whole seconds."""
 Label = Annotated[str, FromText(_name)]
 """A name, possibly in Unicode, converted to a DNS label."""
 Alias = Annotated[str, FromText(_alias)]

@@ -12,7 +12,7 @@ from smeg.cli.sections import SectionedGroup
 
 
 class CommandEntry(NamedTuple):
-    """A command as `--help` lists it."""
+    """One line of `--help`, and where to find the command."""
 
     name: str
     module: str

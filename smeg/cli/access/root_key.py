@@ -48,12 +48,10 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
             key = _root_key_in(archive, str(admins.get("mesh")))
         write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), secret))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))
-    settings.show({"file": str(file), "changed": True}, lambda _: _show_exported(mesh, file))
-
-
-def _show_exported(mesh: str, file: Path) -> None:
-    report("done", f"the root key of {mesh} is in {file}; keep it away from this machine")
-    report("next", f"`smeg-cli root forget {mesh}` deletes the key here")
+    message = f"the root key of {mesh} is in {file}; keep it away from this machine"
+    show_done(settings, {"file": str(file), "changed": True}, message)
+    if settings.machine_format is None:
+        report("next", f"`smeg-cli root forget {mesh}` deletes the key here")
 
 
 def _root_key_in(archive: bytes, mesh: str) -> str:
@@ -89,7 +87,9 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     mesh, key = _parse_root_file(backups.decrypt_with_passphrase(ciphertext, passphrase_file), file)
     result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))
-    settings.show(result, lambda _: _show_imported(str(result.get("mesh"))))
+    show_done(settings, result, f"the root key of {result.get('mesh')} is on this node")
+    if settings.machine_format is None:
+        report("next", f"when you are done: `smeg-cli root forget {result.get('mesh')}`")
 
 
 def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:
@@ -100,8 +100,3 @@ def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:
     except ValueError:
         pass
     raise LocalError("wrong-root", f"there is no root key in {file}", "give a file from `smeg-cli root export`")
-
-
-def _show_imported(mesh: str) -> None:
-    report("done", f"the root key of {mesh} is on this node")
-    report("next", f"when you are done: `smeg-cli root forget {mesh}`")

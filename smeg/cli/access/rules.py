@@ -104,7 +104,7 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 def diff(settings: CliSettings, mesh: str, file: str) -> int:
     """Preview who would lose and gain access with the rules in FILE."""
     result = check_rules(settings, mesh, _read_rules(file))
-    settings.show(result, lambda _: _show_difference(file, result))
+    settings.show(result, lambda _: _show_preview(file, result))
     warn_of_lockout(result)
     return UNHEALTHY if result["mistakes"] else 0
 
@@ -137,8 +137,7 @@ def _try_apply(settings: CliSettings, name: str, arguments: ApplyRulesRequest, y
         settings.show(result, lambda _: _show_diagnostics(name, result))
         return None
     if settings.machine_format is None:
-        _show_diagnostics(name, result)
-        show_changes(result)
+        _show_preview(name, result)
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
     is_interactive = not yes and sys.stdin.isatty() and name != "-"
@@ -346,7 +345,7 @@ def _read_rules(file: str) -> str:
         raise LocalError(error.problem.code, error.problem.message, hint) from None
 
 
-def _show_difference(file: str, result: CheckedRules) -> None:
+def _show_preview(file: str, result: CheckedRules) -> None:
     _show_diagnostics(file, result)
     if not result["mistakes"]:
         show_changes(result)

@@ -145,7 +145,6 @@ def _show_destination(result: Trace) -> None:
 
 
 def show_path(result: Trace) -> None:
-    """Print the hops in a response of `why`."""
     _show_destination(result)
     steps = result.get("steps", [])
     if not steps and result.get("reached") is True:

@@ -129,7 +129,6 @@ def _state(row: MemberRow | DeviceRow) -> str:
 
 
 def show_members(result: MemberList) -> None:
-    """Print the table with all columns."""
     rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
     if rows:
         empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}

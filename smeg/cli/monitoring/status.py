@@ -150,8 +150,7 @@ def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str
 def _gossip_text(gossip: GossipStatus) -> str:
     """Omits dropped messages, which are mostly harmless. The metrics have them."""
     count = cell_text(gossip, "connections")
-    noun = "connection" if count == "1" else "connections"
-    return f"port {cell_text(gossip, 'port')}, {count} {noun}"
+    return f"port {cell_text(gossip, 'port')}, {count} connection{'' if count == '1' else 's'}"
 
 
 def _dns_text(names: DnsStatus) -> str:
