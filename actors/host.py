@@ -92,7 +92,7 @@ class HostActor(Actor):
                 self._times.check_by(now)
             case m.Readable():
                 # Drain both sockets.
-                events = [self._watch.take_changed(), self._route_changes.has_changed(now)]
+                events = [self._watch.take_changed(), self._route_changes.take_changed(now)]
                 if any(events):
                     self._times.check_after_pause(now)
             case m.InterfaceReady() | m.ForwardingNeeded():

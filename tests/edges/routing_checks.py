@@ -174,7 +174,7 @@ def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: P
         changes.follow([FAR_LAN])
         for network, matters in (("192.168.8.0/24", False), ("192.168.7.9", True), ("192.0.0.0/8", True)):
             sh(f"ip route add {network} dev wan proto bird")
-            assert changes.has_changed(0.0) is matters
+            assert changes.take_changed(0.0) is matters
 
 
 def each_next_hop_is_found_even_if_a_route_has_only_its_number(folder: Path) -> None:

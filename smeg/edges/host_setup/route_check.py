@@ -39,7 +39,7 @@ class RouteChanges:
             self._paused_until = None
         return self._watch.descriptors if self._paused_until is None else ()
 
-    def has_changed(self, now: float) -> bool:
+    def take_changed(self, now: float) -> bool:
         """Drain the socket. Returns whether a route of smegmesh, or one to a followed network, has changed."""
         changes = self._watch.take_changes()
         if changes is None:
