@@ -161,11 +161,9 @@ class AnnexWriter:
 
     @property
     def empty(self) -> bool:
-        """Whether no annex has a body."""
         return not any(annex.body for annex in self._newest.values())
 
     def body(self, label: str) -> bytes:
-        """The body of the annex with this label. Empty if there is none."""
         annex = self._newest.get(label)
         return annex.body if annex is not None else b""
 

@@ -224,7 +224,6 @@ def empty_response(query: dns.message.Message, rcode: dns.rcode.Rcode) -> dns.me
 
 
 def rcode_of(answer: bytes) -> dns.rcode.Rcode:
-    """The response code in the header."""
     return dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0)
 
 

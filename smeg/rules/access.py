@@ -203,11 +203,11 @@ class Target(Struct, frozen=True):
 Targets = tuple[Target, ...]
 
 
-def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> Targets:
-    """The destinations for which the node `own` filters: the most specific first, the internet last. `mesh_networks`
-    contain the addresses of all members and devices."""
+def _address_finder(
+    access: Access, own: NodeKey, devices: int, mesh_networks: Iterable[Network]
+) -> Callable[[int, bool], Sources]:
+    """Returns a cached function from a bitmap to source addresses. `devices` is the bitmap of this node's devices."""
     hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
-    devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
     shared = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
     # The addresses of translated devices may lie outside the mesh's network, in a shared subnet.
     parts = (part for network in mesh_networks for part in without_mapped_subnets(network))
@@ -240,6 +240,14 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
             bitmap &= ~hosts | outliers
         return networks.union(*map(entity_addresses, indexes(bitmap)))
 
+    return addresses
+
+
+def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> Targets:
+    """The destinations for which the node `own` filters: the most specific first, the internet last. `mesh_networks`
+    contain the addresses of all members and devices."""
+    devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
+    addresses = _address_finder(access, own, devices, mesh_networks)
     protected = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
     result = tuple(_target(access, index, devices, addresses) for index, _ in protected)
@@ -253,17 +261,15 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     if not exit_users:
         return (*result, Target(()))
     internet = access.bitmap(INTERNET).bit_length() - 1
-    egress = _target(access, internet, devices, lambda bitmap, _: addresses(bitmap & exit_users, with_peers=False))
-    return (*result, egress)
+    return (*result, _target(access, internet, devices, lambda bitmap, peers: addresses(bitmap & exit_users, peers)))
 
 
 def _longest_prefix(entity: Entity) -> int:
-    """The length of an entity's longest prefix, as if IPv4 were mapped into IPv6. -1 for the internet."""
+    """As if IPv4 were mapped into IPv6. -1 for the internet."""
     return max((128 - network.max_prefixlen + network.prefixlen for network in entity.networks), default=-1)
 
 
 def _target(access: Access, index: int, devices: int, addresses: Callable[[int, bool], Sources]) -> Target:
-    """`devices` is the bitmap of the devices that this node serves."""
     entity = access.entities[index]
     is_self = entity.kind is Kind.MEMBER
     everything = 0

@@ -226,7 +226,6 @@ class RulesParser(YamlReader):
         return list(node.value[:MAX_RULES])
 
     def _services(self, node: Node) -> Iterator[Service]:
-        """The services in a list, or a single one."""
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
             self.add_mistake(line_of(node), "ports", "is an empty list", _PORTS)
@@ -240,7 +239,6 @@ class RulesParser(YamlReader):
                 yield from found
 
     def _names(self, node: Node, where: str) -> tuple[str, ...]:
-        """The names in a list, or a single name."""
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
             self.add_mistake(line_of(node), where, "is an empty list", _NAMES)

@@ -47,6 +47,7 @@ class DnsRecordCommands:
 
     @method_handles(ADD_NAME)
     def add(self, arguments: AddRecordRequest) -> Change[ChangedName]:
+        self._context.authority.require_admin()
         name = self._finder(arguments).name(self._parse_key(arguments["name"]), arguments["target"])
         if name.is_outside and name.is_exact and "." not in name.base:
             raise LocalError("bad-argument", f"{name.key} is a top-level domain", "leave out the dot")
@@ -61,6 +62,7 @@ class DnsRecordCommands:
 
     @method_handles(FORWARD_DOMAIN)
     def forward(self, arguments: ForwardDomainRequest) -> Change[ChangedName]:
+        self._context.authority.require_admin()
         key = self._parse_key(arguments["domain"].strip().removesuffix(".") + ".")
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
@@ -81,6 +83,7 @@ class DnsRecordCommands:
 
     @method_handles(REMOVE_NAME)
     def remove(self, arguments: RecordArguments) -> Change[ChangedName]:
+        self._context.authority.require_admin()
         key, decisions = self._parse_key(arguments["name"]), self._directory.facts.settings.merged_names.decisions
         # A split DNS domain may have a single label, such as `lan`.
         known = [decisions[each] for each in (key, f"{key}.") if each in decisions and (each == key or "." not in key)]
@@ -95,8 +98,6 @@ class DnsRecordCommands:
         return TargetFinder(self._context, zones, arguments.get("site"))
 
     def _parse_key(self, text: str) -> str:
-        """Raises `LocalError`, also if this node is no admin."""
-        self._context.authority.require_admin()
         try:
             return key_of(text, (self._directory.mesh_name, self._context.mesh), self._zone)
         except ValueError as error:

@@ -69,7 +69,7 @@ class SettingCopies(Behaviour):
         self._signer.forget_replicated(all_states)
         # A setting with one change and nothing else needs no attention. Most are like that.
         states = {name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)}
-        if not states or not self._context.authority.is_admin():
+        if states and not self._context.authority.is_admin():
             states = {}
         self._due_signatures = [*self._copies(states), *self._merges(states)]
         if not self._due_signatures:

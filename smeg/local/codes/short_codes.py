@@ -96,8 +96,6 @@ def _parse_address(text: str) -> Endpoint:
 
 @dataclass(slots=True)
 class ActiveCode:
-    """A valid code, with the token that it stands for."""
-
     words: str = field(repr=False)
     token: bytes = field(repr=False)
     expires_at: float

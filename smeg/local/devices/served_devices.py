@@ -2,8 +2,7 @@
 
 Of a device's two peers, the one with the higher epoch number (`turn`) is active. When the device connects to the
 standby peer, that peer takes over by raising its epoch. Epochs and handshake times (`Sighting`) are published in an
-annex, which also preserves them across a restart. It changes when a device connects or disconnects, and otherwise
-hourly.
+annex, which also preserves them across a restart. It changes on each connect or disconnect, and otherwise hourly.
 """
 
 from __future__ import annotations
@@ -42,9 +41,8 @@ class ServedDevices(Behaviour):
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._sightings: Mapping[bytes, Sighting] = {}
         """The contents of the annex, which may not be published yet."""
-        self._takeovers = TokenBuckets(
-            1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, None, MAX_STATIC + MAX_BACKUP_DEVICES
-        )
+        max_devices = MAX_STATIC + MAX_BACKUP_DEVICES
+        self._takeovers = TokenBuckets(1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, None, max_devices)
         self._is_outdated = False
         self._update_at: float | None = None
         self._problems: list[Problem] = []
@@ -139,7 +137,6 @@ def _is_worth_publishing(before: Sighting, now: Sighting) -> bool:
 
 
 def _too_many(backed_up: int) -> Iterator[Problem]:
-    """`backed_up` is the number of devices that name this node as their backup peer."""
     if backed_up > MAX_BACKUP_DEVICES:
         message = f"{backed_up} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
         yield TOO_MANY_STATIC.problem(message)

@@ -4,8 +4,7 @@ The node generates a key (`planned`) and publishes a certificate request in an a
 certificate. When `own_certificate.py` finds it, the node saves it with both keys and restarts the mesh's actors from
 the disk, so a crash in between is harmless. During the overlap the node has one interface for each key.
 
-If the old key (`former`) was stolen, the user can end the overlap early. The node then requests a certificate without
-it.
+If the old key (`former`) was stolen, the user can end the overlap early, by a certificate that omits that key.
 """
 
 from __future__ import annotations
