@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from scenarios.playing.run_record import Run as Run
-from scenarios.playing.run_record import check_writable
-from scenarios.playing.statuses import refuse
-from scenarios.real.stage import DEFAULT_HOSTS, MOST_HOSTS
+from scenarios.real.testbed import DEFAULT_HOSTS, MOST_HOSTS
+from scenarios.runner.exit_status import refuse
+from scenarios.runner.run_record import Run as Run
+from scenarios.runner.run_record import check_writable
 from scenarios.script.files import find
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import read

@@ -16,23 +16,23 @@ from pathlib import Path
 import click
 
 from scenarios.planned_runs import check_size, plan_runs
-from scenarios.playing import run_record
-from scenarios.playing.director import Director, Progress
-from scenarios.playing.run_record import MOST_SEED, Run, check_writable
-from scenarios.playing.stage import Limit, Stage
-from scenarios.playing.statuses import FAILED, HELD, INTERRUPTED, UNABLE, end, refuse, say, worst
-from scenarios.playing.verdicts import Play
 from scenarios.real.limits import find_out
-from scenarios.real.stage import RealStage
+from scenarios.real.testbed import RealStage
 from scenarios.reports import report as report_page
 from scenarios.reports.run import RunData
+from scenarios.runner import run_record
+from scenarios.runner.exit_status import FAILED, HELD, INTERRUPTED, UNABLE, end, refuse, say, worst
+from scenarios.runner.results import Play
+from scenarios.runner.run_record import MOST_SEED, Run, check_writable
+from scenarios.runner.scenario_runner import Director, Progress
+from scenarios.runner.testbed import Limit, Stage
 from scenarios.script.files import find, legible, library
 from scenarios.script.model import LARGEST
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import read
 from scenarios.searching.attempt import DEFECTS
 from scenarios.searching.commands import SEED, Within, draw_command, shrink_command, soak_command
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg import __version__
 from smeg.cli.sections import SectionedGroup
 from smeg.edges.system.argument_types import BoundedInt

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from scenarios.playing.verdicts import Play
+from scenarios.runner.results import Play
 from scenarios.script.reading import ScriptReader
 from scenarios.simulated.network import Network, Station
 from smeg.cli.sections import SectionedGroup

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from scenarios.playing.stage import PlannedAct
 from scenarios.real.real_host import RealHost
 from scenarios.real.underlay import Underlay
 from scenarios.real.views import Views
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script import actions as a
 
 

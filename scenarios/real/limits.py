@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal
 
-from scenarios.playing.stage import Limit
 from scenarios.real.hosts import World
+from scenarios.runner.testbed import Limit
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script

@@ -6,10 +6,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from scenarios.playing.stage import PacketPath
-from scenarios.real.echoes import HOPS, Ended, Outcome
+from scenarios.real.ping_client import HOPS, Ended, Outcome
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
+from scenarios.runner.testbed import PacketPath
 
 MOST_HOPS = 12
 TRIES = 2

@@ -9,13 +9,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network
 
-from scenarios.real.consoles import Console
-from scenarios.real.echoes import Pinger
+from scenarios.real.clock_skew import SITECUSTOMIZE
+from scenarios.real.control_client import Console
 from scenarios.real.hosts import HOME, Host, Process, World
 from scenarios.real.nat import FIREWALL, Nat
+from scenarios.real.ping_client import Pinger
 from scenarios.real.processes import read_proc
 from scenarios.real.reactor import Reactor
-from scenarios.real.wrong_clocks import SITECUSTOMIZE
 from scenarios.script.model import Group
 from smeg.errors import LocalError
 from smeg.model.routes.load_balancing import DEFAULT

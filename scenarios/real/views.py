@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from scenarios.playing.stage import DaemonView, Observer
-from scenarios.real.consoles import SILENT, Answer
+from scenarios.real.control_client import SILENT, Answer
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
+from scenarios.runner.testbed import DaemonView, Observer
 from smeg.errors import Problem
 
 POLL_INTERVAL = 0.5

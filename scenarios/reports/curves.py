@@ -7,11 +7,11 @@ from html import escape
 from itertools import pairwise
 from math import ceil, floor
 
-from scenarios.playing.time_series import MeshSample
 from scenarios.reports.liveness_raster import delays
 from scenarios.reports.markup import number, seconds, tag, volume
 from scenarios.reports.run import RunData
 from scenarios.reports.strips import AXIS_LENGTH, LEFT, steps, strip, x_of
+from scenarios.runner.time_series import MeshSample
 
 RIBBON = 24
 PLOT = 96

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from math import ceil
 
-from scenarios.playing.truth import HostState
 from scenarios.reports.run import RunData
+from scenarios.runner.ground_truth import HostState
 from scenarios.script.actions import Kill, PowerOff, Start, Stop
 
 COLUMNS = 960

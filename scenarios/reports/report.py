@@ -16,12 +16,12 @@ from shlex import quote
 
 import orjson
 
-from scenarios.playing.run_record import write_file
-from scenarios.playing.verdicts import Verdict
 from scenarios.reports import curves, strips
 from scenarios.reports.liveness_raster import raster
 from scenarios.reports.markup import seconds, tag, volume
 from scenarios.reports.run import RunData
+from scenarios.runner.results import Verdict
+from scenarios.runner.run_record import write_file
 from scenarios.script.files import LIBRARY, again, legible
 
 PAGE = Path(__file__).parent / "page"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from scenarios.playing.run_record import Run
-from scenarios.playing.stage import Limit
-from scenarios.playing.verdicts import Play, PlayedEvent
+from scenarios.runner.results import Play, PlayedEvent
+from scenarios.runner.run_record import Run
+from scenarios.runner.testbed import Limit
 from scenarios.script import actions as a
 from scenarios.script.verb import LastingFault
 

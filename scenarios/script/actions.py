@@ -7,7 +7,8 @@ To add a verb:
 
 1. Add its class here and to `Action`. It declares the facts of `verb.py`, from which the director, the checks, the
    reports and the search for failures know how to treat it. `Loss` is an example of a fault that lasts.
-2. Carry it out in `simulated/actions.py` and `real/actions.py`. A `Command` goes into `playing/mesh_commands.py`.
+2. Carry it out in `simulated/actions.py` and `real/actions.py`. A `Command` goes into
+   `scenarios/runner/mesh_commands.py`.
 3. Add an example to `docs/internals/scenarios.md`, and a script to `library/`.
 4. Run `python -m tests.scenarios.schema >docs/scenario.schema.json`.
 """

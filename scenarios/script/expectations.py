@@ -1,6 +1,6 @@
 """The checks of a script: everything that can be expected of a world.
 
-Like the verbs, each check is one class. `scenarios/playing/checks.py` carries the checks out.
+Like the verbs, each check is one class. `scenarios/runner/checks.py` carries the checks out.
 """
 
 from __future__ import annotations

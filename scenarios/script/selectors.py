@@ -1,5 +1,5 @@
 """Selectors name the hosts of an event or a check: by name, by a property, or drawn by the seed.
-`scenarios/playing/host_chooser.py` finds these hosts."""
+`scenarios/runner/host_chooser.py` finds these hosts."""
 
 from __future__ import annotations
 

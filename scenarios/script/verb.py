@@ -42,7 +42,7 @@ class LinkFeature(Enum):
 
 
 Target = Literal["peers", "clients", "isolated peer", "one side", "network", "exit", "outsider", "member", "most hosts"]
-"""The hosts that get a fault in random scripts. `searching/drawn_faults.py` chooses them."""
+"""The hosts that get a fault in random scripts. `scenarios/searching/random_faults.py` chooses them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +126,7 @@ class LastingFault(Verb):
 
 
 class Command(Verb):
-    """A command to a daemon about one mesh. `playing/mesh_commands.py` sends it in both worlds."""
+    """A command to a daemon about one mesh. `scenarios/runner/mesh_commands.py` sends it in both worlds."""
 
     category = Category.OTHER
     mesh: str

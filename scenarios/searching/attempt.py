@@ -7,15 +7,15 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from scenarios.playing.director import Director
-from scenarios.playing.run_record import Run
-from scenarios.playing.statuses import UNABLE
-from scenarios.playing.verdicts import Play, Verdict
+from scenarios.runner.exit_status import UNABLE
+from scenarios.runner.results import Play, Verdict
+from scenarios.runner.run_record import Run
+from scenarios.runner.scenario_runner import Director
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script
 from scenarios.script.names import check_hosts
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg.errors import LocalError
 
 DEFECTS = ("actor-failed", "never-at-rest", "never-formed", "daemon-ended")

@@ -9,15 +9,15 @@ from typing import Any
 
 import click
 
-from scenarios.playing import run_record
-from scenarios.playing.run_record import MOST_SEED, Run, check_writable
-from scenarios.playing.statuses import FAILED, HELD, INTERRUPTED, end, say
+from scenarios.runner import run_record
+from scenarios.runner.exit_status import FAILED, HELD, INTERRUPTED, end, say
+from scenarios.runner.run_record import MOST_SEED, Run, check_writable
 from scenarios.script.files import find, legible
 from scenarios.script.model import LARGEST
 from scenarios.script.reading import read
 from scenarios.script.writing import write
 from scenarios.searching.attempt import attempt
-from scenarios.searching.drawing import draw
+from scenarios.searching.random_scripts import draw
 from scenarios.searching.shrinking import Shrinker, header_comment
 from scenarios.searching.soaking import ACCOUNT, SoakLimits, SoakState, load, soak
 from smeg.edges.system.argument_types import BoundedInt

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from scenarios.playing.run_record import Run
+from scenarios.runner.run_record import Run
 from scenarios.script.files import again
 from scenarios.script.model import SMALLEST, Script
 from scenarios.script.reading import parse

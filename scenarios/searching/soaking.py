@@ -19,12 +19,12 @@ from typing import Any
 
 import orjson
 
-from scenarios.playing.run_record import Run, write_file
+from scenarios.runner.run_record import Run, write_file
 from scenarios.script.actions import VERBS
 from scenarios.script.verb import Category
 from scenarios.script.writing import write
 from scenarios.searching.attempt import Outcome, attempt
-from scenarios.searching.drawing import draw
+from scenarios.searching.random_scripts import draw
 from scenarios.searching.shrinking import Shrinker, header_comment
 from smeg import __version__
 from smeg.errors import LocalError

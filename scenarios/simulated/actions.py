@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from scenarios.playing.stage import PlannedAct
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script import actions as a
 from scenarios.simulated.network import Network
 from scenarios.simulated.simulated_host import SimulatedHost

@@ -11,7 +11,7 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from scenarios.simulated.mesh_documents import GOSSIP_PORT
 from scenarios.simulated.network import Network, State, Station
-from scenarios.simulated.tcp_lines import Line
+from scenarios.simulated.wireguard_over_tcp import Line
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey

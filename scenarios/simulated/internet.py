@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 
 from scenarios.script.model import Group
-from scenarios.simulated.tcp_lines import TcpLines
+from scenarios.simulated.wireguard_over_tcp import TcpLines
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.path_state import LOCALHOST
 

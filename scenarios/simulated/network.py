@@ -22,7 +22,7 @@ from statistics import NormalDist
 from typing import Any, Protocol
 
 from actors.runtimes.virtual import VirtualRuntime
-from scenarios.simulated.tcp_lines import TcpLines
+from scenarios.simulated.wireguard_over_tcp import TcpLines
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
 from smeg.liveness.heartbeat import BEAT_BYTES

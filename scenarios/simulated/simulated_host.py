@@ -13,12 +13,12 @@ from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind, Addressable
 from actors.runtimes.base import Actor
+from scenarios.simulated.fakes import NoDevice, Prober, ProbeResult
 from scenarios.simulated.gossip import LaterGossip, Moved, SimulatedGossip
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.processor import Processor
 from scenarios.simulated.queueing_gossip import LaterQueueingGossip, QueueingGossip
 from scenarios.simulated.simulation import Host, World
-from scenarios.simulated.stand_ins import NoDevice, Prober, ProbeResult
 from scenarios.simulated.tunnels import SimulatedInterface
 from scenarios.simulated.underlay import PORT_DESCRIPTOR, InternetUnderlay
 from scenarios.simulated.wireguard import WireGuard

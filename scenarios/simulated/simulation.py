@@ -17,9 +17,9 @@ from actors.runtimes.address import Address
 from actors.runtimes.base import Actor
 from actors.runtimes.virtual import WALL_START, VirtualHost, VirtualRuntime
 from actors.wireguard_device import WireGuardDeviceActor
+from scenarios.simulated.fakes import Console, LiteralUnderlay, MemoryDisk, SimulatedMlKem
 from scenarios.simulated.gossip import Continued, SimulatedGossip
 from scenarios.simulated.network import Network, Station
-from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, SimulatedMlKem
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.config.configuration import Config

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv6Address, IPv6Network
 from itertools import pairwise
 
-from scenarios.playing.stage import PacketPath
+from scenarios.runner.testbed import PacketPath
 from scenarios.simulated.network import Network
 from scenarios.simulated.packets import End, Packets
 from scenarios.simulated.simulated_host import SimulatedHost

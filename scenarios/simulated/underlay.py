@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import IPv6Address
 
+from scenarios.simulated.fakes import LiteralUnderlay, NoPort
 from scenarios.simulated.internet import Site
-from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.meter import HOST_PING

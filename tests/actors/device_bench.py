@@ -12,7 +12,7 @@ from actors.runtimes.runtime import Runtime
 from actors.runtimes.virtual import VirtualRuntime
 from actors.runtimes.wiring import ActorRegistry
 from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
-from scenarios.simulated.stand_ins import LiteralUnderlay
+from scenarios.simulated.fakes import LiteralUnderlay
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role as NodeRole

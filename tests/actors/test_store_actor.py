@@ -5,7 +5,7 @@ from __future__ import annotations
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import VirtualRuntime
 from actors.store import RETRY_INTERVAL, StoreActor
-from scenarios.simulated.stand_ins import MemoryDisk
+from scenarios.simulated.fakes import MemoryDisk
 from smeg import messages as m
 from smeg.documents.signing import document_hash
 from smeg.problems.daemon import DATABASE_DAMAGED

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from scenarios.playing.run_record import Run
+from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import attempt
 

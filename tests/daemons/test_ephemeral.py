@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from scenarios.real.clock_skew import SITECUSTOMIZE
 from scenarios.real.hosts import World
-from scenarios.real.wrong_clocks import SITECUSTOMIZE
 from smeg.documents.presence_reports import DAY
 from tests.helpers.nodes import Node, all_at_once, make_world, wait_for, wait_for_value
 

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from scenarios.simulated.fakes import MemoryDisk
 from scenarios.simulated.simulation import Host, World
-from scenarios.simulated.stand_ins import MemoryDisk
 from smeg.documents.profile import BLANK, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_profile
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal

@@ -3,7 +3,7 @@ after a reboot."""
 
 from __future__ import annotations
 
-from scenarios.simulated.stand_ins import LiteralUnderlay
+from scenarios.simulated.fakes import LiteralUnderlay
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg.answers.metrics.families import ProcessUsage
 from smeg.model.timeouts import NEWCOMER_GRACE
 from tests.helpers.variations import long_cases

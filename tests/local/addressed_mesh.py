@@ -7,10 +7,10 @@ from ipaddress import IPv4Interface
 from typing import Any
 
 from actors.node.environment import ActorEnvironment
+from scenarios.simulated.fakes import MemoryDisk, NoDevice
 from scenarios.simulated.network import Network
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
-from scenarios.simulated.stand_ins import MemoryDisk, NoDevice
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import seal_annex

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import combinations
 from random import Random
 
-from scenarios.playing.stage import PlannedAct
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script import actions as a
 from scenarios.script.selectors import Everyone
 from tests.paths.random_networks import CLIENTS, Nobody, RandomNetwork

@@ -13,7 +13,7 @@ from random import Random
 
 from scenarios.script.expectations import ByPath
 from scenarios.script.model import Expectation, Group, Script, When
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from scenarios.simulated.wireguard import WireGuard
 
 TIMEOUT = 180.0

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.playing.stage import PlannedAct
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script.actions import NatRebind
 from scenarios.script.selectors import Everyone
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg.gossip_versions import Since
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace

@@ -8,8 +8,8 @@ from itertools import permutations
 import pytest
 
 from scenarios.planned_runs import Run
-from scenarios.playing.stage import PlannedAct
 from scenarios.run import play
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script.actions import NatRebind
 from scenarios.script.files import library
 from scenarios.script.reading import read

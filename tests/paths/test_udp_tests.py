@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.playing.stage import PlannedAct
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script.actions import PowerOff, Start
 from scenarios.script.selectors import Everyone
 from smeg.documents.endpoints import Endpoint

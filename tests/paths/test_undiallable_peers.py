@@ -7,7 +7,7 @@ from itertools import permutations
 import pytest
 
 from scenarios.script.model import Group, Script
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.helpers.variations import long_cases

@@ -14,7 +14,7 @@ from typing import Any
 import orjson
 import pytest
 
-from scenarios.playing import run_record
+from scenarios.runner import run_record
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import parse as parse_script
 from scenarios.searching import soaking

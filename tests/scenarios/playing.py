@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from scenarios.playing.director import Director
-from scenarios.playing.verdicts import Play, Verdict
 from scenarios.run import main
+from scenarios.runner.results import Play, Verdict
+from scenarios.runner.scenario_runner import Director
 from scenarios.script.reading import parse
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg.liveness.core import Heartbeat
 
 HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: yes}}\n"

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 
 from scenarios.script.model import Script
-from scenarios.searching.drawing import draw
+from scenarios.searching.random_scripts import draw
 
 PAGE = Path(__file__).parents[2] / "docs/internals/scenarios.md"
 RIGHT = """\

@@ -8,7 +8,7 @@ from itertools import product
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.playing.checks import MOST_PAIRS, SELDOM, most_by_chance
+from scenarios.runner.checks import MOST_PAIRS, SELDOM, most_by_chance
 
 
 @given(st.integers(1, 7), st.integers(2, 4), st.floats(0.0005, 0.5))

@@ -5,9 +5,9 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.playing.director import Director
+from scenarios.runner.scenario_runner import Director
 from scenarios.script.reading import parse
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from tests.scenarios.playing import failed
 
 SEED = 2

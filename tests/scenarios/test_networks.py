@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from scenarios.simulated.internet import MAPPING_TIMEOUT, Firewall, Internet, Nat, Site
-from scenarios.simulated.tcp_lines import TcpLines
+from scenarios.simulated.wireguard_over_tcp import TcpLines
 from smeg.documents.endpoints import Endpoint
 
 PORT = 51820

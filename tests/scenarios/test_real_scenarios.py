@@ -17,17 +17,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scenarios.planned_runs import Run
-from scenarios.playing.statuses import BEYOND, INTERRUPTED
-from scenarios.playing.verdicts import Play
 from scenarios.real import pinger
-from scenarios.real.consoles import SILENT, Answer, Console
+from scenarios.real.clock_skew import SITECUSTOMIZE
+from scenarios.real.control_client import SILENT, Answer, Console
 from scenarios.real.hosts import Host, World
 from scenarios.real.limits import Abilities, find_out, limits
 from scenarios.real.reactor import Reactor
-from scenarios.real.stage import RealStage
+from scenarios.real.testbed import RealStage
 from scenarios.real.underlay import Link, Links, Underlay
-from scenarios.real.wrong_clocks import SITECUSTOMIZE
 from scenarios.run import main, play
+from scenarios.runner.exit_status import BEYOND, INTERRUPTED
+from scenarios.runner.results import Play
 from scenarios.script.actions import VERBS
 from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
@@ -62,7 +62,7 @@ def really_played(script: Script, nodes: int, able: Abilities) -> Play:
     missing = [limit for limit in limits(script, able) if limit.fatal]
     if missing:
         pytest.skip(f"{missing[0].what}: {missing[0].why}")
-    with patch("scenarios.real.stage.World", WorldOfScenario):
+    with patch("scenarios.real.testbed.World", WorldOfScenario):
         done, _ = play(Run(script, nodes, 1, "real", BUSY * PATIENCE), quiet=True)
     return done
 

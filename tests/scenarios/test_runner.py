@@ -14,9 +14,9 @@ from types import SimpleNamespace
 import orjson
 import pytest
 
-from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE, INTERRUPTED
 from scenarios.real.limits import Abilities
-from scenarios.real.stage import RealStage
+from scenarios.real.testbed import RealStage
+from scenarios.runner.exit_status import BEYOND, FAILED, HELD, IMPOSSIBLE, INTERRUPTED
 from scenarios.script.reading import parse
 from tests.released.kept import RELEASES, newest_first
 from tests.scenarios.playing import break_heartbeat_actor, scenario

@@ -11,7 +11,7 @@ from ipaddress import IPv6Network
 
 import pytest
 
-from scenarios.playing.run_record import Run
+from scenarios.runner.run_record import Run
 from scenarios.script.actions import VERBS
 from scenarios.script.files import library
 from scenarios.script.reading import read

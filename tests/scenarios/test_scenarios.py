@@ -12,13 +12,13 @@ from pathlib import Path
 import orjson
 import pytest
 
-from scenarios.playing.director import Director
-from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE
+from scenarios.runner.exit_status import BEYOND, FAILED, HELD, IMPOSSIBLE
+from scenarios.runner.scenario_runner import Director
 from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
 from scenarios.script.reading import parse
 from scenarios.simulated.gossip import UNKNOWN_WORD
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from tests.scenarios.playing import HOSTS, break_heartbeat_actor, failed, played, scenario, verdict
 
 ROOT = Path(__file__).parents[2]
@@ -72,7 +72,7 @@ lasts: 5 s
 
 
 def test_a_condition_that_never_holds_fails_the_run_and_ends_its_timeline(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("scenarios.playing.director.CONDITION_TIMEOUT", 5.0)
+    monkeypatch.setattr("scenarios.runner.scenario_runner.CONDITION_TIMEOUT", 5.0)
     done = played("""
 timeline:
   - partition: [[peers], [rest]]

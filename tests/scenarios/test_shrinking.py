@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.playing.run_record import Run
-from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE
+from scenarios.runner.exit_status import BEYOND, FAILED, HELD, IMPOSSIBLE
+from scenarios.runner.run_record import Run
 from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from scenarios.script.writing import write

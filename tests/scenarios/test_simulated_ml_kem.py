@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from scenarios.simulated.stand_ins import SimulatedMlKem
+from scenarios.simulated.fakes import SimulatedMlKem
 from smeg.documents.keys import NodeKey, Secret
 from smeg.paths.agreements.key_agreement import Ends, accept, complete, offer
 

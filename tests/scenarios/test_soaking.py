@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from scenarios.playing.run_record import Run
-from scenarios.playing.statuses import FAILED, HELD, IMPOSSIBLE
 from scenarios.real.hosts import children
+from scenarios.runner.exit_status import FAILED, HELD, IMPOSSIBLE
+from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.soaking import MOST_KEPT, SoakState, load, save

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 
 import pytest
 
-from scenarios.playing.director import Director
-from scenarios.playing.stage import DaemonView
+from scenarios.runner.scenario_runner import Director
+from scenarios.runner.testbed import DaemonView
 from scenarios.script.reading import parse
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg.replacing import replace
 from tests.scenarios.playing import HOSTS, failed, played, verdict
 

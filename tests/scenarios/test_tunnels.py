@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from actors.wireguard_device import WireGuardDeviceActor
-from scenarios.playing.run_record import Run
-from scenarios.playing.verdicts import Play
+from scenarios.runner.results import Play
+from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import attempt
 from scenarios.simulated.simulated_host import SimulatedHost

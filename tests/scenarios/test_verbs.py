@@ -7,12 +7,12 @@ from collections.abc import Callable
 import pytest
 
 from actors.runtimes.virtual import WALL_START, VirtualRuntime
-from scenarios.playing.mesh_commands import Invitations
-from scenarios.playing.traffic import Traffic
-from scenarios.playing.verdicts import Play
+from scenarios.runner.mesh_commands import Invitations
+from scenarios.runner.results import Play
+from scenarios.runner.traffic import Traffic
 from scenarios.script.reading import parse
 from scenarios.simulated.network import Link
-from scenarios.simulated.stage import SimulatedStage
+from scenarios.simulated.testbed import SimulatedStage
 from smeg.errors import LocalError
 from tests.scenarios.playing import failed, played_on_stage
 

@@ -13,8 +13,8 @@ from actors.node.stop_order import STAGES
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.wiring import MESH_ACTORS
+from scenarios.simulated.fakes import Console
 from scenarios.simulated.simulation import Host, World
-from scenarios.simulated.stand_ins import Console
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Protocol
 
-from scenarios.playing.stage import Observer
+from scenarios.runner.testbed import Observer
 from scenarios.script import actions as a
 from scenarios.script.model import Script
 from scenarios.script.verb import Command

@@ -13,20 +13,20 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any
 
-from scenarios.playing.mesh_commands import MeshCommands, OnResult
-from scenarios.playing.stage import DaemonView, Observer, PacketPath, PlannedAct
-from scenarios.playing.traffic import Traffic
 from scenarios.real.actions import RealActions
-from scenarios.real.consoles import Answer
-from scenarios.real.forming import MeshBuilder
+from scenarios.real.control_client import Answer
 from scenarios.real.hosts import World
 from scenarios.real.limits import Abilities, limits, moves_peers, needs_slow_links
+from scenarios.real.mesh_builder import MeshBuilder
 from scenarios.real.nat import Nat
 from scenarios.real.packets import RealPackets
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
 from scenarios.real.underlay import Underlay
 from scenarios.real.views import Views
+from scenarios.runner.mesh_commands import MeshCommands, OnResult
+from scenarios.runner.testbed import DaemonView, Observer, PacketPath, PlannedAct
+from scenarios.runner.traffic import Traffic
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Begins, Group, Script

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from enum import Enum
 from math import inf
 
-from scenarios.playing.stage import PlannedAct
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script import actions as a
 from scenarios.script.model import Begins, Script
 from scenarios.script.verb import LastingFault, Verb

@@ -15,7 +15,7 @@ from pathlib import Path
 
 POLL_INTERVAL = 0.05
 """Seconds between two reads of the file."""
-SITECUSTOMIZE = "from scenarios.real.wrong_clocks import install\n\ninstall({path!r})\n"
+SITECUSTOMIZE = "from scenarios.real.clock_skew import install\n\ninstall({path!r})\n"
 
 
 class WrongClocks:

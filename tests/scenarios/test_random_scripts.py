@@ -17,8 +17,8 @@ from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from scenarios.script.values import offset, seconds
 from scenarios.script.writing import duration, write
-from scenarios.searching.drawing import MENDED, draw
-from scenarios.simulated.stage import limits
+from scenarios.searching.random_scripts import MENDED, draw
+from scenarios.simulated.testbed import limits
 from smeg.replacing import replace
 from tests.scenarios.scripts import drawn_scripts
 
@@ -79,7 +79,7 @@ def test_all_verbs_that_this_world_knows_are_drawn() -> None:
 
 def test_a_seed_gives_one_script_in_every_process() -> None:
     code = (
-        "from scenarios.searching.drawing import draw; from scenarios.script.writing import write;"
+        "from scenarios.searching.random_scripts import draw; from scenarios.script.writing import write;"
         "print(write(draw(11)), end='')"
     )
     # Another process has another seed for hashes.

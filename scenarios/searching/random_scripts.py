@@ -15,7 +15,7 @@ from scenarios.script.model import Begins, Group, Script, group_of
 from scenarios.script.reading import parse
 from scenarios.script.values import Seconds, Share
 from scenarios.script.writing import write
-from scenarios.searching.drawn_faults import Faults
+from scenarios.searching.random_faults import Faults
 from smeg.replacing import replace
 
 MENDED = "mended"

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from scenarios.real.consoles import Answer
+from scenarios.real.control_client import Answer
 from scenarios.real.real_host import RealHost
 from scenarios.real.views import Views
 from scenarios.script.model import Script

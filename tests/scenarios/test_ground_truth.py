@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.playing.stage import PlannedAct
-from scenarios.playing.truth import SETTLES, GroundTruth, HostState
+from scenarios.runner.ground_truth import SETTLES, GroundTruth, HostState
+from scenarios.runner.testbed import PlannedAct
 from scenarios.script import actions as a
 from scenarios.script.reading import parse
 from scenarios.script.selectors import EVERYONE

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from ipaddress import IPv6Network
 from typing import Protocol
 
-from scenarios.playing.traffic import Traffic
+from scenarios.runner.traffic import Traffic
 from scenarios.script.actions import Action
 
 

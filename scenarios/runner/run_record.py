@@ -13,8 +13,8 @@ from typing import Any, TypeVar
 
 import orjson
 
-from scenarios.playing.stage import Limit
-from scenarios.playing.verdicts import Play
+from scenarios.runner.results import Play
+from scenarios.runner.testbed import Limit
 from scenarios.script.files import again, legible
 from scenarios.script.model import LARGEST, SMALLEST, Script
 from scenarios.script.reading import parse

@@ -6,8 +6,8 @@ from collections import Counter
 from statistics import median_low
 from typing import Any, NamedTuple
 
-from scenarios.playing.stage import PlannedAct, Stage, most_followed
-from scenarios.playing.truth import GroundTruth, HostState
+from scenarios.runner.ground_truth import GroundTruth, HostState
+from scenarios.runner.testbed import PlannedAct, Stage, most_followed
 from scenarios.script import actions as a
 
 MOST_SAMPLES = 1200

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from scenarios.playing.observations import Observations
-from scenarios.playing.time_series import TimeSeries
+from scenarios.runner.observations import Observations
+from scenarios.runner.time_series import TimeSeries
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from random import Random
 from typing import TypeVar
 
-from scenarios.playing.stage import Stage, most_followed
-from scenarios.playing.truth import GroundTruth
+from scenarios.runner.ground_truth import GroundTruth
+from scenarios.runner.testbed import Stage, most_followed
 from scenarios.script import selectors as s
 from scenarios.script.model import Script
 from scenarios.script.selectors import Selection, Selector

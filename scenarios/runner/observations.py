@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from scenarios.playing.stage import Stage
-from scenarios.playing.truth import GroundTruth
+from scenarios.runner.ground_truth import GroundTruth
+from scenarios.runner.testbed import Stage
 
 MOST_CHANGES = 200_000
 """Names in the record of changes. Later ones are only counted."""
@@ -14,7 +14,7 @@ MOST_NOTES = 1000
 
 
 class Observations:
-    """Implements `Observer` of `stage.py`."""
+    """Implements `Observer` of `scenarios/runner/testbed.py`."""
 
     def __init__(self, truth: GroundTruth, stage: Stage) -> None:
         self._truth = truth

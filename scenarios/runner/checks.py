@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from math import comb
 
-from scenarios.playing.host_chooser import HostChooser
-from scenarios.playing.observations import Observations
-from scenarios.playing.stage import PacketPath, Stage
-from scenarios.playing.truth import GroundTruth
+from scenarios.runner.ground_truth import GroundTruth
+from scenarios.runner.host_chooser import HostChooser
+from scenarios.runner.observations import Observations
+from scenarios.runner.testbed import PacketPath, Stage
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script

@@ -12,13 +12,13 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import count, product
 
-from scenarios.playing.checks import NOBODY, Checks
-from scenarios.playing.host_chooser import HostChooser
-from scenarios.playing.observations import Observations
-from scenarios.playing.stage import PlannedAct, Stage
-from scenarios.playing.time_series import TimeSeries
-from scenarios.playing.truth import GroundTruth
-from scenarios.playing.verdicts import Play, PlayedEvent, Verdict
+from scenarios.runner.checks import NOBODY, Checks
+from scenarios.runner.ground_truth import GroundTruth
+from scenarios.runner.host_chooser import HostChooser
+from scenarios.runner.observations import Observations
+from scenarios.runner.results import Play, PlayedEvent, Verdict
+from scenarios.runner.testbed import PlannedAct, Stage
+from scenarios.runner.time_series import TimeSeries
 from scenarios.script import actions as a
 from scenarios.script.expectations import OF_ALL_TIME
 from scenarios.script.model import Event, Expectation, Script, When

@@ -11,9 +11,9 @@ from math import ceil, inf
 from typing import Any
 
 from actors.runtimes.address import ActorKind
-from scenarios.playing.mesh_commands import MeshCommands, OnResult
-from scenarios.playing.stage import DaemonView, Limit, Observer, PacketPath, PlannedAct
-from scenarios.playing.traffic import Traffic
+from scenarios.runner.mesh_commands import MeshCommands, OnResult
+from scenarios.runner.testbed import DaemonView, Limit, Observer, PacketPath, PlannedAct
+from scenarios.runner.traffic import Traffic
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import SETTINGS, Begins, Group, Script
