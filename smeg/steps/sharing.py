@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from ipaddress import ip_network
@@ -143,11 +144,16 @@ def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[lis
 
 def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> list[ProblemRow]:
     """At least one problem. A problem in `status` has no field for its subnet, so the message has to be searched."""
-    if found := [each for each in ask(STATUS({})).get("problems", []) if net in str(each["message"])]:
+    if found := [each for each in ask(STATUS({})).get("problems", []) if mentions_subnet(each["message"], net)]:
         return found
     reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]
     hint = "see `smeg-cli status`; the subnet is advertised automatically once that is fixed"
     return [problem_row(Problem("not-published", each, hint)) for each in reasons or [f"{net} is not published yet"]]
+
+
+def mentions_subnet(message: str, subnet: str) -> bool:
+    """Whether the message names exactly this subnet: 110.0.0.0/24 is not 10.0.0.0/24."""
+    return re.search(rf"(?<![\w.:]){re.escape(subnet)}(?!\d)", message) is not None
 
 
 def _container_problems(ask: Ask, net: str) -> list[ProblemRow]:
