@@ -185,6 +185,13 @@ def test_a_relayed_path_is_measured_when_it_lasts_or_moves() -> None:
     assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(RELAYED_DELAY))] == [(ONE, MTU), (ONE, SMALL)]
 
 
+def test_the_mtu_of_a_path_through_lagging_relays_is_measured_later() -> None:
+    paths = MeasuredPaths()
+    paths.used([ONE], MTU, 0.0, relayed={ONE}, delay=8.0)
+    assert paths.take_due(Schedule(RELAYED_DELAY + 7.9)) == []
+    assert [echo.size for echo in paths.take_due(Schedule(RELAYED_DELAY + 8.0))] == [MTU, SMALL]
+
+
 def test_of_many_members_the_first_ones_are_measured() -> None:
     paths = MeasuredPaths()
     keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MAX_MEASURED)]

@@ -17,7 +17,7 @@ from smeg.documents.removes import seal_evict
 from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
-from smeg.local.contact_attempts import LONGEST_JOIN
+from smeg.local.contact_attempts import LONGEST_JOIN, ContactAttempts
 from smeg.local.core import Mesh
 from smeg.local.joining import SERIAL_STEPS, JoinHandshake, JoinKeys
 from smeg.local.startup import Keys, Origin
@@ -185,3 +185,8 @@ def test_a_contact_is_only_called_busy_if_its_connection_works_and_it_never_answ
     assert problem_of(asked).message == f"no member of home answered: 192.0.2.1:51800 ({reason})"
     assert hint in problem_of(asked).hint
     assert ("busy" in problem_of(asked).hint) == (afterwards is None)
+
+
+def test_a_join_request_to_a_silent_contact_backs_off() -> None:
+    attempts = ContactAttempts(read_token(TOKEN), 0.0)
+    assert [now for now in range(20) if attempts.poll_send(Schedule(now))] == [0, 1, 3, 5, 9, 13, 17]

@@ -67,6 +67,9 @@ class Bench:
     def __init__(self, packets: int = OFFLOAD_PACKETS) -> None:
         self.endpoints = {KEYS[each]: ENDPOINTS[each] for each in (ALICE, BOB)}
         self.port = Port()
+        self.read_seconds = 0.0
+        """How long a read of WireGuard's endpoints takes."""
+        self._clock = 0.0
         self.start_daemon()
         assert self.passed(0.0, (A, initiate(BOB)), (B, answer(TWO, ONE))) == [B, A]
         assert self.port.sessions == {ONE, TWO}
@@ -74,10 +77,11 @@ class Bench:
 
     def start_daemon(self) -> None:
         probes = PathProbes(RELAY, Random(1).randbytes, lambda key, source: False)
-        self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: 0.0)
+        self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: self._clock)
         self.relay.opened(self.port)
 
     def _tunnels(self) -> dict[bytes, PeerStats]:
+        self._clock += self.read_seconds
         return {key: PeerStats(endpoint, 1.0, 0, 0) for key, endpoint in self.endpoints.items()}
 
     def passed(self, now: float, *packets: tuple[Endpoint, bytes]) -> list[Endpoint]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg.documents.endpoints import Endpoint
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_UNKNOWN_SOURCE
+from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_UNKNOWN_SOURCE, REFRESH_PAUSE_FACTOR
 from smeg.relaying.table import (
     MOVE_GRACE,
     OFFLOAD_PACKETS,
@@ -25,6 +25,15 @@ def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:
     bench.endpoints[KEYS[ALICE]] = MOVED
     assert bench.passed(1.0 + REFRESH_FOR_UNKNOWN_SOURCE, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
     assert bench.port.flows == {Flow(B, ONE, MOVED), Flow(MOVED, TWO, B)}
+
+
+def test_a_slow_read_of_the_endpoints_is_followed_by_a_pause() -> None:
+    bench = Bench()
+    bench.read_seconds = 0.5
+    assert bench.passed(10.0, (MOVED, data(TWO))) == []
+    bench.endpoints[KEYS[ALICE]] = MOVED
+    assert bench.passed(11.0, (MOVED, data(TWO))) == []
+    assert bench.passed(10.0 + 0.5 * REFRESH_PAUSE_FACTOR, (MOVED, data(TWO))) == [B]
 
 
 def test_packets_are_passed_on_while_the_ends_move_to_a_direct_path_and_then_no_more() -> None:
