@@ -46,8 +46,8 @@ def device(host: m.DeviceServices = DIRECT, has_exit: bool = False, has_device_d
     ("name", "kind", "for_host", "for_member", "for_device"),
     [
         ("web.home.smeg", "AAAA", "FromZone", "FromZone", "FromZone"),
-        ("NAS.office.lan", "A", "ToOffice", "REFUSED", "ToOffice"),
-        ("_ldap._tcp.corp.local", "SRV", "ToOffice", "REFUSED", "ToOffice"),
+        ("NAS.office.lan", "A", "ToSplitDns", "REFUSED", "ToSplitDns"),
+        ("_ldap._tcp.corp.local", "SRV", "ToSplitDns", "REFUSED", "ToSplitDns"),
         ("office.lan", "AXFR", "REFUSED", "REFUSED", "REFUSED"),
         ("wiki.office.lan", "A", "FromZone", "REFUSED", "FromZone"),
         ("wiki.office.lan", "MX", "FromZone", "REFUSED", "FromZone"),
@@ -79,7 +79,7 @@ def test_who_answers(name: str, kind: str, for_host: str, for_member: str, for_d
         ("gate._short.smeg", "A", "FromZone"),
         ("gate", "A", "ToResolvers"),
         ("db.other.smeg", "A", "ToResolvers"),
-        ("nas.office.lan", "A", "ToOffice"),
+        ("nas.office.lan", "A", "ToSplitDns"),
         ("a.example.org", "A", "FromZone"),
         ("a.example.org", "MX", "ToResolvers"),
         ("_smeg-check-1.office.lan", "A", "FromZone"),
@@ -117,7 +117,7 @@ def test_the_public_queries_of_a_device_with_exit_take_the_way_of_its_traffic(ho
 
 @pytest.mark.parametrize(
     ("flags", "named", "expected"),
-    [(dns.flags.RD, SERVER, "ToResolvers"), (0, SERVER, "ToNamedServer"), (0, None, "ToResolvers")],
+    [(dns.flags.RD, SERVER, "ToResolvers"), (0, SERVER, "ToOriginalServer"), (0, None, "ToResolvers")],
 )
 def test_only_a_query_without_recursion_goes_to_the_server_that_an_exits_user_has_named(flags, named, expected) -> None:
     assert answerer(ExitUser(HiddenMeshes(), "exit", lambda: named), "example.com", flags=flags) == expected
