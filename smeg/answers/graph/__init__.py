@@ -1,1 +1,1 @@
-"""Builds the topology of the meshes for `smeg-cli graph`, and renders it as DOT or Mermaid."""
+"""Builds the topology of the meshes for `smeg-cli get-graph`, and renders it as DOT or Mermaid."""

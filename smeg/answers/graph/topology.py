@@ -1,4 +1,4 @@
-"""Builds the topology graph for `smeg-cli graph` from the responses to `list-meshes`, `members` and `routes`.
+"""Builds the topology graph for `smeg-cli get-graph` from the responses to `list-meshes`, `members` and `routes`.
 
 Each mesh is a graph node too, because a full mesh of thousands of members would need millions of edges. A member of
 several meshes appears once, with an edge to each.

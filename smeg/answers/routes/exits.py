@@ -1,4 +1,4 @@
-"""Lists the exit nodes for `smeg-cli exits` and `status`, and which of them this node uses.
+"""Lists the exit nodes for `smeg-cli exit list` and `status`, and which of them this node uses.
 
 An exit node can itself use an exit node. It publishes its upstream choice as an `ExitChain`, so that loops are avoided.
 """
