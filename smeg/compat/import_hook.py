@@ -22,7 +22,7 @@ _LINES = Path(__file__).parents[1].joinpath("moved.txt").read_text().splitlines(
 PRESENT_NAMES = dict(line.split() for line in _LINES if line and not line.startswith("#"))
 """The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
 _MODULES_WITH_OLD_NAMES = {old.partition(":")[0] for old in PRESENT_NAMES if ":" in old}
-_REMOVED_PACKAGES = ("actors.node_parts", "actors.parts", "smeg.former", "smeg.local.own")
+_REMOVED_PACKAGES = ("actors.node_parts", "actors.parts", "scenarios.playing", "smeg.former", "smeg.local.own")
 """Packages whose modules have all moved. They are imported as empty packages."""
 _OLD_ATTRIBUTES = [old for old in PRESENT_NAMES if "." in old.partition(":")[2]]
 
