@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from scenarios.real.testbed import DEFAULT_HOSTS, MOST_HOSTS
-from scenarios.runner.exit_status import refuse
+from scenarios.real.testbed import DEFAULT_HOSTS, MAX_HOSTS
+from scenarios.runner.exit_status import report_error
 from scenarios.runner.run_record import Run as Run
 from scenarios.runner.run_record import check_writable
 from scenarios.script.files import find
@@ -18,9 +18,9 @@ from smeg.errors import LocalError
 def check_size(run: Run) -> None:
     """Raises `LocalError` if the run has more hosts than its world has room for, or fewer than its script needs."""
     check_hosts(run.script, run.nodes)
-    if run.world == "real" and run.nodes > MOST_HOSTS:
+    if run.world == "real" and run.nodes > MAX_HOSTS:
         message = f"{run.script.name}: {run.nodes} hosts are too many for real daemons on one machine"
-        raise LocalError("too-many-nodes", message, f"at most --nodes {MOST_HOSTS}; the simulated world takes more")
+        raise LocalError("too-many-nodes", message, f"at most --nodes {MAX_HOSTS}; the simulated world takes more")
 
 
 def plan_runs(
@@ -41,7 +41,7 @@ def plan_runs(
         else:
             scripts.append([run.recorded_in(report / f"{run.name}.json") for run in runs] if report else runs)
     for other in wrong[:-1]:
-        refuse(other)
+        report_error(other)
     if wrong:
         raise wrong[-1]
     _check_records([run for runs in scripts for run in runs])

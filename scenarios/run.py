@@ -16,23 +16,32 @@ from pathlib import Path
 import click
 
 from scenarios.planned_runs import check_size, plan_runs
-from scenarios.real.limits import find_out
-from scenarios.real.testbed import RealStage
+from scenarios.real.limits import probe_kernel
+from scenarios.real.testbed import RealTestbed
 from scenarios.reports import report as report_page
 from scenarios.reports.run import RunData
 from scenarios.runner import run_record
-from scenarios.runner.exit_status import FAILED, HELD, INTERRUPTED, UNABLE, end, refuse, say, worst
-from scenarios.runner.results import Play
-from scenarios.runner.run_record import MOST_SEED, Run, check_writable
-from scenarios.runner.scenario_runner import Director, Progress
-from scenarios.runner.testbed import Limit, Stage
-from scenarios.script.files import find, legible, library
-from scenarios.script.model import LARGEST
+from scenarios.runner.exit_status import (
+    FAILED,
+    INTERRUPTED,
+    PASSED,
+    UNSUPPORTED_CODE,
+    print_stderr,
+    report_error,
+    run_and_exit,
+    worst,
+)
+from scenarios.runner.results import RunResult
+from scenarios.runner.run_record import MAX_SEED, Run, check_writable
+from scenarios.runner.scenario_runner import Progress, ScenarioRunner
+from scenarios.runner.testbed import Limitation, Testbed
+from scenarios.script.files import find, library, printable_path
+from scenarios.script.model import MAX_NODES
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import read
-from scenarios.searching.attempt import DEFECTS
-from scenarios.searching.commands import SEED, Within, draw_command, shrink_command, soak_command
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.searching.attempt import DEFECT_CODES
+from scenarios.searching.commands import SEED, BoundedFloat, draw_command, shrink_command, soak_command
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg import __version__
 from smeg.cli.sections import SectionedGroup
 from smeg.edges.system.argument_types import BoundedInt
@@ -40,38 +49,38 @@ from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError
 
 
-def stage_for(run: Run) -> Stage:
+def stage_for(run: Run) -> Testbed:
     """The world in which a run is played. Raises `LocalError`."""
     check_size(run)
     if run.world != "real":
-        return SimulatedStage(run.script, run.nodes, run.seed)
-    return RealStage(run.script, run.nodes, run.patience, find_out(), run.logs)
+        return SimulatedTestbed(run.script, run.nodes, run.seed)
+    return RealTestbed(run.script, run.nodes, run.patience, probe_kernel(), run.logs)
 
 
-def play(run: Run, quiet: bool = False) -> tuple[Play, list[Limit]]:
+def play(run: Run, quiet: bool = False) -> tuple[RunResult, list[Limitation]]:
     """Report what the world of a run cannot do, and play its script. Raises `LocalError`."""
     stage = stage_for(run)
     try:
         limits = stage.limits
         for limit in limits:
-            where = legible(run.script.source)
-            say(f"{where}:{limit.line}: not in the {run.world} world: {limit.what} ({limit.why})")
+            where = printable_path(run.script.source)
+            print_stderr(f"{where}:{limit.line}: not in the {run.world} world: {limit.what} ({limit.why})")
         if any(limit.fatal for limit in limits):
             hint = "play it in another world or on another machine, or leave out what is named above"
-            raise LocalError(UNABLE, f"{run.script.name} needs what this world cannot do", hint)
+            raise LocalError(UNSUPPORTED_CODE, f"{run.script.name} needs what this world cannot do", hint)
         progress: Progress = (lambda now, words: None) if quiet else _progress
-        director = Director(run.script, stage, run.nodes, run.seed, progress, run.patience)
+        director = ScenarioRunner(run.script, stage, run.nodes, run.seed, progress, run.patience)
         try:
             return director.play(), limits
         except LocalError as error:
-            if error.problem.code not in DEFECTS or not director.began:
+            if error.problem.code not in DEFECT_CODES or not director.began:
                 raise
             return director.aborted(error.problem.message), limits
     finally:
         stage.close()
 
 
-def show(run: Run, done: Play, limits: Sequence[Limit], took: float) -> None:
+def show(run: Run, done: RunResult, limits: Sequence[Limitation], took: float) -> None:
     """Print a line for each verdict, with everything that this world could not observe for it, and a line for the whole
     run."""
     unseen = {(limit.line, limit.about): f" (not checked here: {limit.what})" for limit in limits}
@@ -96,7 +105,7 @@ def _mark(held: bool) -> str:
 
 def _progress(now: float, words: str) -> None:
     if words or sys.stderr.isatty():
-        say(f"{now:8.1f} s  {words}")
+        print_stderr(f"{now:8.1f} s  {words}")
 
 
 _FOLDER = click.Path(path_type=Path, file_okay=False)
@@ -120,11 +129,11 @@ for command in (draw_command, shrink_command, soak_command):
 @main.command("run")
 @click.argument("files", nargs=-1, required=True)
 @click.option("--world", type=click.Choice(["simulated", "real"]), default="simulated", show_default=True)
-@click.option("--nodes", type=BoundedInt(2, LARGEST), help="How many hosts. Default: what the scenario says.")
+@click.option("--nodes", type=BoundedInt(2, MAX_NODES), help="How many hosts. Default: what the scenario says.")
 @click.option("--seed", type=SEED, default=1, show_default=True, help="The seed for everything random.")
 @click.option("--seeds", type=BoundedInt(1, 1000), default=1, help="Run this many times, each with the next seed.")
 @click.option("--report", type=_FOLDER, help="Write a record and an HTML page of each run here.")
-@click.option("--patience", type=Within(1, 100), default=1.0, show_default=True, help=_PATIENCE)
+@click.option("--patience", type=BoundedFloat(1, 100), default=1.0, show_default=True, help=_PATIENCE)
 @click.option("--quiet", is_flag=True, help="Print only the verdicts.")
 def run_command(
     files: Sequence[str],
@@ -137,9 +146,9 @@ def run_command(
     quiet: bool,
 ) -> None:
     """Play scenarios: files, or names from `smeg-scenario list`."""
-    if seed + seeds - 1 > MOST_SEED:
-        raise click.BadParameter(f"the last of {seeds} would be larger than {MOST_SEED}", param_hint="--seeds")
-    end(lambda: _play_all(plan_runs(files, world, nodes, range(seed, seed + seeds), report, patience), quiet))
+    if seed + seeds - 1 > MAX_SEED:
+        raise click.BadParameter(f"the last of {seeds} would be larger than {MAX_SEED}", param_hint="--seeds")
+    run_and_exit(lambda: _play_all(plan_runs(files, world, nodes, range(seed, seed + seeds), report, patience), quiet))
 
 
 def _play_all(scripts: Sequence[Sequence[Run]], quiet: bool) -> int:
@@ -149,14 +158,14 @@ def _play_all(scripts: Sequence[Sequence[Run]], quiet: bool) -> int:
             try:
                 _, status = _play(run, quiet)
                 if status == FAILED:
-                    say(f"again: {run.again}")
+                    print_stderr(f"again: {run.again}")
             except LocalError as error:
                 # The error comes from this world or machine, so it would be the same with every seed.
-                statuses[refuse(error)] += 1
+                statuses[report_error(error)] += 1
                 break
             except KeyboardInterrupt:
                 name = f"{run.script.name} (seed {run.seed})"
-                say(f"interrupted during {name}; before that, {_tally(statuses)}")
+                print_stderr(f"interrupted during {name}; before that, {_tally(statuses)}")
                 return INTERRUPTED
             statuses[status] += 1
     if statuses.total() > 1:
@@ -166,11 +175,11 @@ def _play_all(scripts: Sequence[Sequence[Run]], quiet: bool) -> int:
 
 def _tally(statuses: Counter[int]) -> str:
     """How many runs held, failed or were not played. A scenario that cannot be played here counts once."""
-    unplayed = statuses.total() - statuses[HELD] - statuses[FAILED]
-    return f"{statuses[HELD]} held, {statuses[FAILED]} failed" + (f", {unplayed} not played" if unplayed else "")
+    unplayed = statuses.total() - statuses[PASSED] - statuses[FAILED]
+    return f"{statuses[PASSED]} held, {statuses[FAILED]} failed" + (f", {unplayed} not played" if unplayed else "")
 
 
-def _play(run: Run, quiet: bool) -> tuple[Play | None, int]:
+def _play(run: Run, quiet: bool) -> tuple[RunResult | None, int]:
     """Play a run, print the result and write its record. Returns None for the result if the run failed before the
     meshes were formed and idle.
 
@@ -180,20 +189,20 @@ def _play(run: Run, quiet: bool) -> tuple[Play | None, int]:
     try:
         done, limits = play(run, quiet)
     except LocalError as error:
-        if error.problem.code not in DEFECTS:
+        if error.problem.code not in DEFECT_CODES:
             raise
         click.echo(f"{_mark(False)} {run.script.name}: {error.problem.message}")
         return None, FAILED
     show(run, done, limits, time.monotonic() - began)
-    status = HELD if done.held else FAILED
+    status = PASSED if done.held else FAILED
     if run.record is not None:
         try:
             another = run_record.write(run.record, run, limits, done)
             note = " (it replaces that of another run)" if another else ""
             page = report_page.write(run.record, RunData(run, limits, done))
-            say(f"recorded in {run.record}{note}, to look at in {page}")
+            print_stderr(f"recorded in {run.record}{note}, to look at in {page}")
         except LocalError as error:
-            status = worst([status, refuse(error)])
+            status = worst([status, report_error(error)])
     return done, status
 
 
@@ -209,15 +218,15 @@ def list_command() -> None:
 @click.argument("files", nargs=-1, required=True)
 def check_command(files: Sequence[str]) -> None:
     """Check scenarios for mistakes without playing them."""
-    status = HELD
+    status = PASSED
     for file in files:
         try:
             script, _ = read(find(file))
             check_hosts(script, script.nodes)
             counts = f"events: {len(script.timeline)}, expectations: {len(script.expect)}"
-            click.echo(f"{legible(file)} is right ({counts})")
+            click.echo(f"{printable_path(file)} is right ({counts})")
         except LocalError as error:
-            status = refuse(error)
+            status = report_error(error)
     sys.exit(status)
 
 
@@ -227,7 +236,7 @@ def check_command(files: Sequence[str]) -> None:
 @click.option("--quiet", is_flag=True, help="Print only the verdicts.")
 def replay_command(record: Path, report: Path | None, quiet: bool) -> None:
     """Play a recorded run again and compare the two."""
-    end(lambda: _replay(record, report, quiet))
+    run_and_exit(lambda: _replay(record, report, quiet))
 
 
 def _replay(path: Path, report: Path | None, quiet: bool) -> int:
@@ -245,7 +254,7 @@ def _replay(path: Path, report: Path | None, quiet: bool) -> int:
     return worst({status} - {FAILED}) if same else FAILED
 
 
-def _compared(recorded: run_record.Recorded, done: Play | None) -> tuple[bool, str]:
+def _compared(recorded: run_record.RecordedRun, done: RunResult | None) -> tuple[bool, str]:
     """Whether a replay is equal to the recorded run, and a description of the result."""
     if done is None:
         return False, "the run fails before it begins, unlike the recorded one"

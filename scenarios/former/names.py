@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from scenarios.runner.results import Play
+from scenarios.runner.results import RunResult
 from scenarios.script.reading import ScriptReader
 from scenarios.simulated.network import Network, Station
 from smeg.cli.sections import SectionedGroup
@@ -69,11 +69,11 @@ def _volume(self: Network) -> int:
     return sum(station.volume for station in self.stations)
 
 
-def _seen(self: Play) -> object:
+def _seen(self: RunResult) -> object:
     return self.observations.record()
 
 
-def _story(self: Play) -> object:
+def _story(self: RunResult) -> object:
     return self.series.record()
 
 

@@ -6,18 +6,18 @@ from collections.abc import Mapping
 
 from scenarios.real.real_host import RealHost
 from scenarios.real.underlay import Underlay
-from scenarios.real.views import Views
-from scenarios.runner.testbed import PlannedAct
+from scenarios.real.views import ViewPoller
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script import actions as a
 
 
 class RealActions:
-    def __init__(self, hosts: Mapping[str, RealHost], views: Mapping[str, Views], underlay: Underlay) -> None:
+    def __init__(self, hosts: Mapping[str, RealHost], views: Mapping[str, ViewPoller], underlay: Underlay) -> None:
         self._hosts = hosts
         self._views = views
         self._underlay = underlay
 
-    def do(self, act: PlannedAct) -> None:
+    def do(self, act: ResolvedAction) -> None:
         """Raises `LocalError` if the action is impossible."""
         links = self._underlay.links
         match act.action:
@@ -44,7 +44,7 @@ class RealActions:
     def _link_name(self, host: str) -> str:
         return self._hosts[host].edge.link
 
-    def _do_to(self, host: RealHost, act: PlannedAct) -> None:
+    def _do_to(self, host: RealHost, act: ResolvedAction) -> None:
         link = self._underlay.links.by_name[host.edge.link]
         match act.action:
             case a.Start():

@@ -18,7 +18,7 @@ POLL_INTERVAL = 0.05
 SITECUSTOMIZE = "from scenarios.real.clock_skew import install\n\ninstall({path!r})\n"
 
 
-class WrongClocks:
+class SkewedClocks:
     def __init__(self, path: str) -> None:
         self._path = path
         self._true_wall, self._true_monotonic = time.time, time.monotonic
@@ -52,7 +52,7 @@ class WrongClocks:
 
 
 def install(path: str) -> None:
-    clocks = WrongClocks(path)
+    clocks = SkewedClocks(path)
     time.time, time.monotonic = clocks.wall, clocks.monotonic
     time.time_ns = lambda: round(clocks.wall() * 1e9)
     time.monotonic_ns = lambda: round(clocks.monotonic() * 1e9)

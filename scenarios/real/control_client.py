@@ -1,7 +1,8 @@
 """Sends requests to many daemons at the same time, without waiting, because a daemon may be paused.
 
-A `Console` sends one request at a time, and calls a function with the answer. If a daemon does not answer in time, it
-counts as silent, and the connection is made anew. So a late answer is never taken for the answer to another request.
+A `ControlClient` sends one request at a time, and calls a function with the answer. If a daemon does not answer in
+time, it counts as silent, and the connection is made anew. So a late answer is never taken for the answer to another
+request.
 """
 
 from __future__ import annotations
@@ -17,26 +18,26 @@ from scenarios.real.reactor import Reactor
 from smeg.control_protocol import Command, decode_reply, encode_request
 from smeg.errors import Problem, RemoteError
 
-Answer = Mapping[str, Any] | Problem
-Answered = Callable[[Answer], None]
-SILENT = "no-answer"
+Reply = Mapping[str, Any] | Problem
+OnReply = Callable[[Reply], None]
+NO_REPLY = "no-answer"
 """The code of the problem that stands for no answer."""
 MAX_WAITING = 256
-"""Requests that wait. Further requests are answered with `SILENT` at once."""
+"""Requests that wait. Further requests are answered with `NO_REPLY` at once."""
 
 
-class Console:
+class ControlClient:
     def __init__(self, reactor: Reactor, path: Path, timeout: float) -> None:
         """`path` is the control socket as seen from here. `timeout` is the time for one answer in seconds."""
         self._reactor = reactor
         self._path = path
         self._timeout = timeout
         self._socket: zmq.Socket[bytes] | None = None
-        self._waiting: deque[tuple[bytes, Answered]] = deque()
-        self._asked: Answered | None = None
+        self._waiting: deque[tuple[bytes, OnReply]] = deque()
+        self._asked: OnReply | None = None
         self._number = 0
 
-    def ask(self, answered: Answered, command: str, **arguments: Any) -> None:
+    def ask(self, answered: OnReply, command: str, **arguments: Any) -> None:
         """Send a request. `answered` is called later with the answer, after the answers to earlier requests."""
         if len(self._waiting) >= MAX_WAITING:
             answered(_silence("too many requests wait"))
@@ -69,7 +70,7 @@ class Console:
             answered, self._asked = self._asked, None
             if answered is not None:
                 try:
-                    answer: Answer = decode_reply(data)
+                    answer: Reply = decode_reply(data)
                 except RemoteError as error:
                     answer = error.problem
                 answered(answer)
@@ -91,4 +92,4 @@ class Console:
 
 
 def _silence(why: str) -> Problem:
-    return Problem(SILENT, why, "see whether the daemon runs")
+    return Problem(NO_REPLY, why, "see whether the daemon runs")

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from scenarios.real.hosts import World
-from scenarios.runner.testbed import Limit
+from scenarios.runner.testbed import Limitation
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script
@@ -49,32 +49,32 @@ _NAT = (
 
 
 @dataclass(frozen=True, slots=True)
-class Abilities:
+class KernelFeatures:
     backend: Literal["kernel", "userspace"]
-    drops: bool
+    can_drop: bool
     """Whether the switch can drop packets between hosts."""
-    loses: bool
+    can_drop_randomly: bool
     """Whether it can drop packets at random."""
     netem: bool
-    slows: bool
+    can_delay: bool
     """Whether links can be made slow, by netem or by a program between a link and the switch."""
-    doubles: bool
+    can_duplicate: bool
     """Whether messages can be duplicated, by netem or without it."""
-    translates: bool
+    can_nat: bool
     """Whether a host can be a NAT."""
 
 
-def find_out() -> Abilities:
+def probe_kernel() -> KernelFeatures:
     """Raises `LocalError` if daemons with WireGuard cannot run in namespaces here at all."""
     with World() as world:
         host = world.host("probe")
         backend = world.wireguard()
-        drops = _nft(world, _BRIDGE)
+        can_drop = _nft(world, _BRIDGE)
         netem = world.run(["tc", "qdisc", "add", "dev", host.link, "root", "netem", "delay", "1ms"]).returncode == 0
-        return Abilities(
+        return KernelFeatures(
             backend,
-            drops,
-            drops and _nft(world, _LOSS),
+            can_drop,
+            can_drop and _nft(world, _LOSS),
             netem,
             netem or world.run([sys.executable, "-I", "-S", "-c", _FRAMES]).returncode == 0,
             netem or _nft(world, _DOUBLES),
@@ -86,53 +86,53 @@ def _nft(world: World, rules: str) -> bool:
     return world.run(["nft", rules]).returncode == 0
 
 
-def limits(script: Script, abilities: Abilities) -> list[Limit]:
+def limits(script: Script, abilities: KernelFeatures) -> list[Limitation]:
     return [*_of_hosts(script, abilities), *_of_acts(script, abilities), *_of_checks(script)]
 
 
-def _of_hosts(script: Script, abilities: Abilities) -> Iterator[Limit]:
+def _of_hosts(script: Script, abilities: KernelFeatures) -> Iterator[Limitation]:
     for group in script.hosts:
         about = f"hosts.{group.name}"
         if group.certified:
-            yield Limit(group.line, f"{about}: certified", NO_TERMS, True)
+            yield Limitation(group.line, f"{about}: certified", NO_TERMS, True)
         if group.speaks != "this":
-            yield Limit(group.line, f"{about}: speaks {group.speaks}", NO_OTHERS, True)
+            yield Limitation(group.line, f"{about}: speaks {group.speaks}", NO_OTHERS, True)
         if group.processor:
-            yield Limit(group.line, f"{about}: processor", NO_SHARES, True)
-        if group.nat and not abilities.translates:
-            yield Limit(group.line, f"{about}: nat", NO_NAT, True)
-        if (group.firewall or not group.udp) and not abilities.drops:
-            yield Limit(group.line, f"{about}: {'udp' if not group.udp else 'firewall'}", NO_DROPS, True)
+            yield Limitation(group.line, f"{about}: processor", NO_SHARES, True)
+        if group.nat and not abilities.can_nat:
+            yield Limitation(group.line, f"{about}: nat", NO_NAT, True)
+        if (group.firewall or not group.udp) and not abilities.can_drop:
+            yield Limitation(group.line, f"{about}: {'udp' if not group.udp else 'firewall'}", NO_DROPS, True)
         if group.latency and not abilities.netem:
             yield _slow(group.line, f"{about}: latency", abilities)
         if group.latency > FARTHEST:
-            yield Limit(group.line, f"{about}: latency {group.latency:g} s", TOO_FAR, True)
-        if group.loss and not abilities.loses:
-            yield Limit(group.line, f"{about}: loss", NO_CHANCE, True)
+            yield Limitation(group.line, f"{about}: latency {group.latency:g} s", TOO_FAR, True)
+        if group.loss and not abilities.can_drop_randomly:
+            yield Limitation(group.line, f"{about}: loss", NO_CHANCE, True)
 
 
-def _of_acts(script: Script, abilities: Abilities) -> Iterator[Limit]:
+def _of_acts(script: Script, abilities: KernelFeatures) -> Iterator[Limitation]:
     for event in script.timeline:
         action, verb = event.action, a.WORDS[type(event.action)]
         match action.needs:
             case LinkFeature.DELAY if not abilities.netem:
                 yield _slow(event.line, verb, abilities)
-            case LinkFeature.DUPLICATE if not abilities.doubles:
-                yield Limit(event.line, verb, NO_DOUBLES, True)
-            case LinkFeature.DROP_AT_RANDOM if not abilities.loses:
-                yield Limit(event.line, verb, NO_CHANCE, True)
-            case LinkFeature.DROP if not abilities.drops:
-                yield Limit(event.line, verb, NO_DROPS, True)
+            case LinkFeature.DUPLICATE if not abilities.can_duplicate:
+                yield Limitation(event.line, verb, NO_DOUBLES, True)
+            case LinkFeature.DROP_AT_RANDOM if not abilities.can_drop_randomly:
+                yield Limitation(event.line, verb, NO_CHANCE, True)
+            case LinkFeature.DROP if not abilities.can_drop:
+                yield Limitation(event.line, verb, NO_DROPS, True)
         if isinstance(action, a.Throttle):
-            yield Limit(event.line, verb, NO_SHARES, True)
+            yield Limitation(event.line, verb, NO_SHARES, True)
         if isinstance(action, a.Delay) and action.by > FARTHEST:
-            yield Limit(event.line, verb, TOO_FAR, True)
+            yield Limitation(event.line, verb, TOO_FAR, True)
 
 
-def _slow(line: int, what: str, abilities: Abilities) -> Limit:
-    if abilities.slows:
-        return Limit(line, f"{what} by the kernel", BY_PROGRAM, False)
-    return Limit(line, what, NO_NETEM, True)
+def _slow(line: int, what: str, abilities: KernelFeatures) -> Limitation:
+    if abilities.can_delay:
+        return Limitation(line, f"{what} by the kernel", BY_PROGRAM, False)
+    return Limitation(line, what, NO_NETEM, True)
 
 
 def moves_peers(script: Script) -> bool:
@@ -148,14 +148,14 @@ def needs_slow_links(script: Script) -> bool:
     return delays or any(group.latency for group in script.hosts)
 
 
-def _of_checks(script: Script) -> Iterator[Limit]:
+def _of_checks(script: Script) -> Iterator[Limitation]:
     for one in script.expect:
         match one.check:
             case e.Bounded():
                 why = "queues are looked at only twice a second"
-                yield Limit(one.line, "bounded: queues in between", why, False, one.about)
+                yield Limitation(one.line, "bounded: queues in between", why, False, one.about)
             case e.Dropped() | e.Kept():
-                yield Limit(one.line, one.text, "real daemons do not show which records they have", True)
+                yield Limitation(one.line, one.text, "real daemons do not show which records they have", True)
             case e.NoLoop():
                 why = "only packets that are sent can loop, not all possible ones"
-                yield Limit(one.line, "no-loop: packets that nobody sends", why, False, one.about)
+                yield Limitation(one.line, "no-loop: packets that nobody sends", why, False, one.about)

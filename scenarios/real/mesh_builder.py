@@ -6,9 +6,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from scenarios.real.control_client import Answer
+from scenarios.real.control_client import Reply
 from scenarios.real.real_host import RealHost
-from scenarios.real.views import Views
+from scenarios.real.views import ViewPoller
 from scenarios.script.model import Script
 from smeg.errors import LocalError, Problem
 
@@ -21,7 +21,9 @@ Wait = Callable[[str, Callable[[], bool]], None]
 class MeshBuilder:
     """All methods raise `LocalError` if a daemon refuses something or does not answer."""
 
-    def __init__(self, script: Script, hosts: Mapping[str, RealHost], views: Mapping[str, Views], wait: Wait) -> None:
+    def __init__(
+        self, script: Script, hosts: Mapping[str, RealHost], views: Mapping[str, ViewPoller], wait: Wait
+    ) -> None:
         self._script = script
         self._hosts = hosts
         self._views = views
@@ -50,7 +52,7 @@ class MeshBuilder:
 
     def _request(self, names: Sequence[str], command: str, **arguments: object) -> list[Mapping[str, Any]]:
         """Send a command to these daemons at the same time, and wait for their results."""
-        answers: list[Answer] = []
+        answers: list[Reply] = []
         for name in names:
             self._hosts[name].commands.ask(answers.append, command, **arguments)
         self._wait(f"{', '.join(names)} answer {command}", lambda: len(answers) == len(names))

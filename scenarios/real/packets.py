@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from scenarios.real.ping_client import HOPS, Ended, Outcome
+from scenarios.real.ping_client import DEFAULT_HOP_LIMIT, OnOutcome, Outcome
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
 from scenarios.runner.testbed import PacketPath
@@ -20,7 +20,7 @@ ANSWERS = {"reply": "arrived", "unreachable": "no way on", "exceeded": "its hop 
 class _Trace:
     """Finds the hosts on a path, with packets whose hop limits rise one by one."""
 
-    def __init__(self, echo: Callable[[int, Ended], None]) -> None:
+    def __init__(self, echo: Callable[[int, OnOutcome], None]) -> None:
         self._echo = echo
         self.passed: list[str] = []
         """The addresses that have answered so far, one for each hop."""
@@ -74,7 +74,7 @@ class RealPackets:
             if outcome.kind == "reply":
                 answered()
 
-        self._echo(sender, self.address(sender, to), HOPS, ended)
+        self._echo(sender, self.address(sender, to), DEFAULT_HOP_LIMIT, ended)
 
     def address(self, sender: str, to: str) -> str:
         """The address of a host in the first mesh that it shares with the sender, or otherwise in its first mesh. Empty
@@ -83,7 +83,7 @@ class RealPackets:
         shared = [mesh for mesh in own if (sender, mesh) in self.addresses]
         return next((self.addresses[to, mesh] for mesh in (*shared, *own)), "")
 
-    def _echo(self, sender: str, address: str, hops: int, ended: Ended) -> None:
+    def _echo(self, sender: str, address: str, hops: int, ended: OnOutcome) -> None:
         if not address:
             ended(Outcome("failed", "has no address"))
             return
@@ -95,7 +95,7 @@ class RealPackets:
         """Send one packet between each of these pairs, all at the same time. Returns whether they were answered."""
         found: dict[int, Outcome] = {}
         for number, (sender, to) in enumerate(pairs):
-            self._echo(sender, self.address(sender, to), HOPS, partial(found.__setitem__, number))
+            self._echo(sender, self.address(sender, to), DEFAULT_HOP_LIMIT, partial(found.__setitem__, number))
         self._reactor.run(self.timeout, lambda: len(found) == len(pairs))
         return [self._packet_path(sender, to, found.get(number)) for number, (sender, to) in enumerate(pairs)]
 

@@ -17,7 +17,7 @@ from scenarios.real import pinger
 from scenarios.real.hosts import Host
 from scenarios.real.reactor import Reactor
 
-HOPS = 64
+DEFAULT_HOP_LIMIT = 64
 FORGET = 60.0
 """Seconds after which an echo is forgotten."""
 MOST_SENT = 20_000
@@ -32,7 +32,7 @@ class Outcome:
     """The address that reported this, or why the echo could not be sent."""
 
 
-Ended = Callable[[Outcome], None]
+OnOutcome = Callable[[Outcome], None]
 
 
 class Pinger:
@@ -46,10 +46,10 @@ class Pinger:
         os.set_blocking(self._out, False)
         self._partial_line = b""
         self._number = 0
-        self._sent: dict[int, tuple[float, Ended]] = {}
+        self._sent: dict[int, tuple[float, OnOutcome]] = {}
         reactor.watch(self._out, self._read)
 
-    def send(self, address: str, hops: int, ended: Ended) -> None:
+    def send(self, address: str, hops: int, ended: OnOutcome) -> None:
         self._number += 1
         now = time.monotonic()
         while self._sent and (len(self._sent) > MOST_SENT or next(iter(self._sent.values()))[0] < now - FORGET):

@@ -10,7 +10,7 @@ from contextlib import suppress
 from ipaddress import IPv6Network
 
 from scenarios.real.clock_skew import SITECUSTOMIZE
-from scenarios.real.control_client import Console
+from scenarios.real.control_client import ControlClient
 from scenarios.real.hosts import HOME, Host, Process, World
 from scenarios.real.nat import FIREWALL, Nat
 from scenarios.real.ping_client import Pinger
@@ -54,8 +54,8 @@ class RealHost:
         self.peak_memory = 0.0
         """MiB, of all daemons that this host has had."""
         socket = self.host.folder.parent / "smegmesh" / "control.sock"
-        self.polling = Console(reactor, socket, 5.0 * patience)
-        self.commands = Console(reactor, socket, 60.0 * patience)
+        self.polling = ControlClient(reactor, socket, 5.0 * patience)
+        self.commands = ControlClient(reactor, socket, 60.0 * patience)
         self.pinger: Pinger | None = None
 
     def prepare(self, settings: Mapping[str, object], fake_clock: bool, may_fill: bool, roams: bool = False) -> None:

@@ -14,18 +14,18 @@ from pathlib import Path
 from typing import Any
 
 from scenarios.real.actions import RealActions
-from scenarios.real.control_client import Answer
+from scenarios.real.control_client import Reply
 from scenarios.real.hosts import World
-from scenarios.real.limits import Abilities, limits, moves_peers, needs_slow_links
+from scenarios.real.limits import KernelFeatures, limits, moves_peers, needs_slow_links
 from scenarios.real.mesh_builder import MeshBuilder
 from scenarios.real.nat import Nat
 from scenarios.real.packets import RealPackets
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
 from scenarios.real.underlay import Underlay
-from scenarios.real.views import Views
+from scenarios.real.views import ViewPoller
 from scenarios.runner.mesh_commands import MeshCommands, OnResult
-from scenarios.runner.testbed import DaemonView, Observer, PacketPath, PlannedAct
+from scenarios.runner.testbed import DaemonView, Observer, PacketPath, ResolvedAction
 from scenarios.runner.traffic import Traffic
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
@@ -35,7 +35,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.replacing import replace
 
-MOST_HOSTS = 64
+MAX_HOSTS = 64
 DEFAULT_HOSTS = 12
 INTERNET_ADDRESS = IPv6Address("2001:db8::1")
 """The destination of packets that leave a mesh by its default route. The first address of `::/0` would be the sender's
@@ -54,9 +54,9 @@ LINES = 3
 _log = logging.getLogger(__name__)
 
 
-class RealStage:
+class RealTestbed:
     def __init__(
-        self, script: Script, nodes: int, patience: float, abilities: Abilities, logs: Path | None = None
+        self, script: Script, nodes: int, patience: float, abilities: KernelFeatures, logs: Path | None = None
     ) -> None:
         """`patience` stretches the time limits of the stage itself. The logs of the daemons are written to the folder
         `logs`."""
@@ -71,7 +71,7 @@ class RealStage:
         self._idle_at = float("inf")
         self.limits = limits(script, abilities)
         self.hosts: dict[str, RealHost] = {}
-        self.views: dict[str, Views] = {}
+        self.views: dict[str, ViewPoller] = {}
         slowest = max((group.latency for group in self._groups.values()), default=0.0)
         added = max((event.action.by for event in script.timeline if isinstance(event.action, a.Delay)), default=0.0)
         self.packets = RealPackets(self._reactor, self.hosts, patience + 4 * (slowest + added))
@@ -122,7 +122,7 @@ class RealStage:
                 host.nat = Nat(world, host.host, f"nat{number}", number, group.ports == "kept")
             bridge = {"advertiseRoutes": True} if group.name in self._script.bridges else {}
             host.prepare({**settings, **bridge}, uses(a.Clock), uses(a.DiskFull), roams and group.role == "peer")
-            self.views[name] = Views(self._reactor, host, observer, self._patience, uses(e.Bounded))
+            self.views[name] = ViewPoller(self._reactor, host, observer, self._patience, uses(e.Bounded))
 
     def _wait_until_idle(self) -> None:
         routed = len(self._script.meshes) > 1 or self._script.has_exits
@@ -175,14 +175,14 @@ class RealStage:
                 last = " ".join(host.log().strip().splitlines()[-LINES:])
                 raise LocalError("daemon-ended", f"the daemon of {host.name} ended by itself: {last}", "see its log")
 
-    def do(self, act: PlannedAct) -> None:
+    def do(self, act: ResolvedAction) -> None:
         if isinstance(act.action, Command):
             self._commands.do(act.action, act.hosts)
         else:
             self._actions.do(act)
 
     def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
-        def answered(answer: Answer) -> None:
+        def answered(answer: Reply) -> None:
             if isinstance(answer, Problem):
                 self._observer.noticed(host, f"{command}: {answer.code}")
             if on_result is not None:

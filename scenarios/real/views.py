@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from scenarios.real.control_client import SILENT, Answer
+from scenarios.real.control_client import NO_REPLY, Reply
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
 from scenarios.runner.testbed import DaemonView, Observer
@@ -29,7 +29,7 @@ Rows = Mapping[str, Mapping[str, Any]]
 
 
 @dataclass(slots=True)
-class View:
+class MeshView:
     digest: str = ""
     rows: Rows = field(default_factory=dict)
     """The members by name."""
@@ -44,7 +44,7 @@ class View:
         return next((name for name, row in self.rows.items() if row["leader"]), None)
 
 
-class Views:
+class ViewPoller:
     def __init__(
         self, reactor: Reactor, host: RealHost, observer: Observer, patience: float, queues: bool = False
     ) -> None:
@@ -56,7 +56,7 @@ class Views:
         self._host = host
         self._observer = observer
         self._patience = patience
-        self.by_mesh: dict[str, View] = {}
+        self.by_mesh: dict[str, MeshView] = {}
         self.at = 0.0
         """When the last complete answer was given, on the monotonic clock."""
         self._since: tuple[str, int] = ("", 0)
@@ -96,7 +96,7 @@ class Views:
         if self._queues:
             self._host.polling.ask(self._metrics, "metrics")
 
-    def _events(self, answer: Answer) -> None:
+    def _events(self, answer: Reply) -> None:
         if isinstance(answer, Problem):
             return
         if answer["run"] != self._since[0]:
@@ -122,27 +122,27 @@ class Views:
             case "problem":
                 self._observer.noticed(self._host.name, code)
 
-    def _metrics(self, answer: Answer) -> None:
+    def _metrics(self, answer: Reply) -> None:
         if not isinstance(answer, Problem):
             depths = re.findall(r"^smegmesh_queue_messages\S* (\d+)", str(answer["text"]), re.MULTILINE)
             self.deepest = max([self.deepest, *map(int, depths)])
 
-    def _meshes(self, answer: Answer) -> None:
+    def _meshes(self, answer: Reply) -> None:
         if isinstance(answer, Problem):
             return
         names = [row["name"] for row in answer["meshes"]]
-        self.by_mesh = {name: self.by_mesh.get(name, View()) for name in names}
+        self.by_mesh = {name: self.by_mesh.get(name, MeshView()) for name in names}
         for name in names:
             self._host.polling.ask(partial(self._digest, name), "converge", mesh=name)
         if not names:
             self.at = self._round_began_at
 
-    def _digest(self, mesh: str, answer: Answer) -> None:
+    def _digest(self, mesh: str, answer: Reply) -> None:
         view = self.by_mesh.get(mesh)
         if view is None:
             return
         if isinstance(answer, Problem):
-            if answer.code != SILENT:
+            if answer.code != NO_REPLY:
                 view.digest = ""
             return
         now = time.monotonic()
@@ -152,7 +152,7 @@ class Views:
         else:
             self.at = self._round_began_at
 
-    def _members(self, mesh: str, answer: Answer) -> None:
+    def _members(self, mesh: str, answer: Reply) -> None:
         view = self.by_mesh.get(mesh)
         if view is not None and not isinstance(answer, Problem):
             view.rows = {row["name"]: row for row in answer["members"] if row["state"] != "quarantined"}

@@ -7,10 +7,10 @@ from html import escape
 from itertools import pairwise
 from math import ceil, floor
 
-from scenarios.reports.liveness_raster import delays
+from scenarios.reports.liveness_raster import detection_delays
 from scenarios.reports.markup import number, seconds, tag, volume
 from scenarios.reports.run import RunData
-from scenarios.reports.strips import AXIS_LENGTH, LEFT, steps, strip, x_of
+from scenarios.reports.strips import AXIS_LENGTH, LEFT, strip, tick_values, x_of
 from scenarios.runner.time_series import MeshSample
 
 RIBBON = 24
@@ -128,7 +128,7 @@ class _Scale:
         return begun + "".join(f"H{x_of(self._run, at):.1f}V{self.y(value):.1f}" for at, value in others)
 
     def rules(self, label: Callable[[float], str]) -> str:
-        step = steps(self._high - self._low, 4)[1]
+        step = tick_values(self._high - self._low, 4)[1]
         begin = ceil(self._low / step)
         values = [step * k for k in range(begin, floor(self._high / step) + 1) if self.y(step * k) > 6]
         return "".join(
@@ -138,10 +138,10 @@ class _Scale:
         )
 
 
-def spread(run: RunData) -> list[str]:
+def detection_summaries(run: RunData) -> list[str]:
     """For each event in which hosts went down: how soon the other members knew of it."""
     lines = []
-    for name, pairs, times in delays(run)[:MOST_EVENTS]:
+    for name, pairs, times in detection_delays(run)[:MOST_EVENTS]:
         known = len(times) / pairs
         words = f"half of the members knew it after {number(times[pairs // 2])} s, " if known > 0.5 else ""
         words += f"the last after {number(times[-1])} s" if known >= 1 else f"{known:.0%} in the end"

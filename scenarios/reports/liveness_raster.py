@@ -154,7 +154,7 @@ class _Beliefs:
                 self._since[host] = (new, column)
 
 
-def delays(run: RunData) -> list[tuple[str, int, list[float]]]:
+def detection_delays(run: RunData) -> list[tuple[str, int, list[float]]]:
     """How fast it became known that hosts were gone. For each event in which hosts went down, this returns its name, a
     number of pairs, and sorted times in seconds. A pair consists of a lost host and a member that has to learn of it.
     There is a time for each pair in which the member has done so."""

@@ -47,7 +47,7 @@ def volume(value: float) -> str:
     return f"{value:.3g} GB"
 
 
-def picture(rows: Sequence[bytes], palette: Sequence[Colour]) -> str:
+def png_data_url(rows: Sequence[bytes], palette: Sequence[Colour]) -> str:
     """A PNG image as a `data:` URL. Each byte of a row is an index into the palette. There must be at least one row,
     and all rows must have the same length, which must not be 0."""
     head = pack(">IIBBBBB", len(rows[0]), len(rows), 8, 3, 0, 0, 0)

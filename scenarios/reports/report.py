@@ -22,7 +22,7 @@ from scenarios.reports.markup import seconds, tag, volume
 from scenarios.reports.run import RunData
 from scenarios.runner.results import Verdict
 from scenarios.runner.run_record import write_file
-from scenarios.script.files import LIBRARY, again, legible
+from scenarios.script.files import LIBRARY, again, printable_path
 
 PAGE = Path(__file__).parent / "page"
 MOST_FACTS = 600
@@ -96,14 +96,14 @@ def _sections(run: RunData, name: str) -> list[str]:
     kept = f" {quiet:,} others were up all the time, and no host thought them dead." if quiet else ""
     omitted = f" {left_out:,} later changes are left out." if left_out else ""
     alive = _figure(curves.alive(run), _legend(ALIVE_LEGEND))
-    items = "".join(tag("li", escape(one)) for one in curves.spread(run))
+    items = "".join(tag("li", escape(one)) for one in curves.detection_summaries(run))
     return [
         _section("What had to hold", _verdicts(run.play.verdicts) if run.play.verdicts else ""),
         _section("What happened", _figure(strips.faults(run), _legend(EVENT_LEGEND))),
         _section(
             "Who knew what when",
             tag("p", escape(f"Each row is a host, and each column a moment.{kept}{omitted}"), class_="note")
-            + _figure(strips.knowledge(run, beliefs), _legend(RASTER_LEGEND)),
+            + _figure(strips.liveness_strip(run, beliefs), _legend(RASTER_LEGEND)),
         ),
         _section("How fast it was known", tag("ul", items) if items else ""),
         _section("Leader and liveness", _figure(curves.leaders(run)) + alive),
@@ -151,7 +151,7 @@ def _again(run: RunData, name: str) -> str:
     in_library = library.exists() and library.read_text(encoding="utf-8") == run.origin.script.text
     play = again(source.stem if in_library else source.name, origin.nodes, origin.seed, origin.world, origin.patience)
     # The script may be in any folder, but the record is beside this page.
-    replay = f"smeg-scenario replay {quote(legible(name))}"
+    replay = f"smeg-scenario replay {quote(printable_path(name))}"
     commands = tag("p", "In the folder of this page:", class_="note") + _command(replay)
     commands += tag("p", "Anywhere:" if in_library else "In the folder of the script:", class_="note") + _command(play)
     what = "The result is the same, byte for byte." if run.play.trace else "Two real runs are never identical."

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from scenarios.runner.results import Play, PlayedEvent
+from scenarios.runner.results import ExecutedEvent, RunResult
 from scenarios.runner.run_record import Run
-from scenarios.runner.testbed import Limit
+from scenarios.runner.testbed import Limitation
 from scenarios.script import actions as a
 from scenarios.script.verb import LastingFault
 
@@ -23,7 +23,7 @@ class EventSpan:
 
 
 class RunData:
-    def __init__(self, origin: Run, limits: Sequence[Limit], play: Play) -> None:
+    def __init__(self, origin: Run, limits: Sequence[Limitation], play: RunResult) -> None:
         self.origin = origin
         self.limits = limits
         self.play = play
@@ -34,7 +34,7 @@ class RunData:
         self._last_acts = {index: at for at, index, _ in play.series.acts}
         self.events = [self._event_span(event) for event in play.events]
 
-    def _event_span(self, event: PlayedEvent) -> EventSpan:
+    def _event_span(self, event: ExecutedEvent) -> EventSpan:
         action = self._actions[event.index]
         if action.stays:
             later = (other for other in self.play.events if other.index > event.index)
@@ -43,7 +43,7 @@ class RunData:
             until = max(event.at, self._last_acts.get(event.index, 0.0))
         return EventSpan(event.at, until, event.name, action, event.hosts)
 
-    def _ends(self, event: PlayedEvent, later: PlayedEvent) -> bool:
+    def _ends(self, event: ExecutedEvent, later: ExecutedEvent) -> bool:
         """Whether a later event ends or replaces the effect of an event, on at least one of its hosts."""
         if event.hosts and later.hosts and set(event.hosts).isdisjoint(later.hosts):
             return False

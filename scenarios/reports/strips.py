@@ -8,7 +8,7 @@ from html import escape
 from math import floor, log10
 
 from scenarios.reports.liveness_raster import MOST_NAMED, Raster
-from scenarios.reports.markup import Colour, picture, seconds, tag
+from scenarios.reports.markup import Colour, png_data_url, seconds, tag
 from scenarios.reports.run import EventSpan, RunData
 from scenarios.script.actions import WORDS, Heal
 from scenarios.script.model import group_of
@@ -51,7 +51,7 @@ def strip(run: RunData, name: str, height: float, inside: str, title: str) -> st
     )  # fmt: skip
 
 
-def steps(largest: float, wanted: int) -> list[float]:
+def tick_values(largest: float, wanted: int) -> list[float]:
     """Round numbers from 0 to `largest`, about `wanted` of them."""
     rough = max(largest, 1e-9) / wanted
     power = 10 ** floor(log10(rough))
@@ -69,7 +69,7 @@ def _axis(run: RunData, height: float) -> str:
 
 def _times(span: float) -> list[float]:
     if span <= 300:
-        return steps(span, 9)
+        return tick_values(span, 9)
     step = next(k for k in (60, 120, 300, 600, 1800, 3600, 7200, 21600, 86400, 604800) if span / k <= 10 or k == 604800)
     return [step * k for k in range(int(span / step) + 1)]
 
@@ -134,14 +134,14 @@ def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, 
     return tag("g", tag("title", escape(f"{seconds(event.at)}: {text}; {named}")) + bar + shape + label)
 
 
-def knowledge(run: RunData, raster: Raster) -> str:
+def liveness_strip(run: RunData, raster: Raster) -> str:
     if not raster.rows:
         return ""
     least = 14.0 if len(raster.rows) <= MOST_NAMED else 1.0
     row_height = max(least, min(18.0, 420 / len(raster.rows)))
     height = row_height * len(raster.rows)
     images = "".join(
-        tag("image", href=picture(raster.rows, palette), x=LEFT, y=0, width=AXIS_LENGTH, height=height,
+        tag("image", href=png_data_url(raster.rows, palette), x=LEFT, y=0, width=AXIS_LENGTH, height=height,
             preserveAspectRatio="none", class_=f"raster {scheme}")
         for scheme, palette in (("light", LIGHT), ("dark", DARK))
     )  # fmt: skip

@@ -11,11 +11,11 @@ from math import comb
 from scenarios.runner.ground_truth import GroundTruth
 from scenarios.runner.host_chooser import HostChooser
 from scenarios.runner.observations import Observations
-from scenarios.runner.testbed import PacketPath, Stage
+from scenarios.runner.testbed import PacketPath, Testbed
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script
-from scenarios.script.verb import News
+from scenarios.script.verb import VisibleChange
 
 MOST_PAIRS = 100
 """Pairs of hosts between which packets are checked."""
@@ -24,7 +24,7 @@ NAMED = 3
 NOBODY = "no host matches at this moment"
 NO_OBSERVER = "no host is up that could know it"
 """A host does not count if its link is cut, or if it was paused a moment ago."""
-ABOUT_HOSTS = (News.HOSTS_GONE, News.HOSTS_BACK, News.HOSTS_CUT_OFF)
+ABOUT_HOSTS = (VisibleChange.HOSTS_GONE, VisibleChange.HOSTS_BACK, VisibleChange.HOSTS_CUT_OFF)
 """News that can only be checked in a mesh of these hosts."""
 SELDOM = 1e-4
 """The probability with which chance may exceed `most_by_chance`."""
@@ -35,7 +35,7 @@ Pair = tuple[str, str]
 class Checks:
     script: Script
     truth: GroundTruth
-    stage: Stage
+    stage: Testbed
     observations: Observations
     chooser: HostChooser
     patience: float = 1.0
@@ -167,7 +167,7 @@ class Checks:
         if index is None or index not in self.chooser.subjects:
             return f"{check.event or 'the event'} has not happened yet"
         action, subjects = self.script.timeline[index].action, self.chooser.subjects[index]
-        if action.news in ABOUT_HOSTS and not self.truth.members[mesh] & {*subjects}:
+        if action.visible_change in ABOUT_HOSTS and not self.truth.members[mesh] & {*subjects}:
             return f"none of the hosts of this event is in {mesh}"
         undone = self._undone(index, action, subjects)
         if undone:
@@ -184,13 +184,13 @@ class Checks:
 
     def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
         """Why the result of an event cannot be known any more: it has been undone. Empty if it has not."""
-        if action.news is News.HOSTS_GONE:
+        if action.visible_change is VisibleChange.HOSTS_GONE:
             back = [host for host in subjects if self.truth.running(host)]
             return f"{_names(back)} came back" if back else ""
-        if action.news is News.HOSTS_BACK:
+        if action.visible_change is VisibleChange.HOSTS_BACK:
             taken_down: set[str] = set()
             for number, hosts in self.chooser.subjects.items():
-                if number > index and self.script.timeline[number].action.news is News.HOSTS_GONE:
+                if number > index and self.script.timeline[number].action.visible_change is VisibleChange.HOSTS_GONE:
                     taken_down.update(hosts)
             gone = [host for host in subjects if not self.truth.running(host) and host in taken_down]
             return f"{_names(gone)} went again" if gone else ""
@@ -202,7 +202,7 @@ class Checks:
         self, hosts: list[str], mesh: str, action: a.Action, subjects: tuple[str, ...]
     ) -> Iterator[tuple[str, Set[str]]]:
         """Each of these hosts, with the hosts of an event whose new state it does not know yet."""
-        if action.news is News.MEMBERSHIP:
+        if action.visible_change is VisibleChange.MEMBERSHIP:
             new = isinstance(action, a.Join)
             for host in hosts:
                 yield host, {one for one in subjects if self.stage.is_member(host, mesh, one) is not new} - {host}

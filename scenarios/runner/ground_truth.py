@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from enum import Enum
 from math import inf
 
-from scenarios.runner.testbed import PlannedAct
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script import actions as a
 from scenarios.script.model import Begins, Script
 from scenarios.script.verb import LastingFault, Verb
@@ -85,7 +85,7 @@ class GroundTruth:
         self._receives_since: dict[str, float] = {}
         self._resumed_at: dict[str, float] = {}
 
-    def apply(self, act: PlannedAct, now: float) -> None:
+    def apply(self, act: ResolvedAction, now: float) -> None:
         """Record an action that was carried out."""
         action = act.action
         verb = a.Resume if isinstance(action, a.Pause) and act.undo else type(action)
@@ -168,7 +168,7 @@ class GroundTruth:
         for members in self.members.values():
             members -= expired
 
-    def _update_cut_links(self, fault: LastingFault, act: PlannedAct, now: float) -> None:
+    def _update_cut_links(self, fault: LastingFault, act: ResolvedAction, now: float) -> None:
         cut = self._cut_by.setdefault(type(fault), set())
         if fault.cuts_link and not act.undo:
             cut.update(act.hosts)

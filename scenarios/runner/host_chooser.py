@@ -7,7 +7,7 @@ from random import Random
 from typing import TypeVar
 
 from scenarios.runner.ground_truth import GroundTruth
-from scenarios.runner.testbed import Stage, most_followed
+from scenarios.runner.testbed import Testbed, most_followed_leader
 from scenarios.script import selectors as s
 from scenarios.script.model import Script
 from scenarios.script.selectors import Selection, Selector
@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class HostChooser:
-    def __init__(self, script: Script, truth: GroundTruth, stage: Stage, seed: int) -> None:
+    def __init__(self, script: Script, truth: GroundTruth, stage: Testbed, seed: int) -> None:
         self._script = script
         self._truth = truth
         self._stage = stage
@@ -70,7 +70,7 @@ class HostChooser:
 
     def leader(self, mesh: str) -> str | None:
         mesh = self._script.mesh(mesh)
-        return most_followed(self._stage.seen(host, mesh) for host in self._truth.running_members(mesh))[0]
+        return most_followed_leader(self._stage.seen(host, mesh) for host in self._truth.running_members(mesh))[0]
 
     def _resolve(self, selector: Selector) -> Iterable[str]:
         truth = self._truth

@@ -6,7 +6,7 @@ from collections import Counter
 from typing import Any
 
 from scenarios.runner.ground_truth import GroundTruth
-from scenarios.runner.testbed import Stage
+from scenarios.runner.testbed import Testbed
 
 MOST_CHANGES = 200_000
 """Names in the record of changes. Later ones are only counted."""
@@ -16,7 +16,7 @@ MOST_NOTES = 1000
 class Observations:
     """Implements `Observer` of `scenarios/runner/testbed.py`."""
 
-    def __init__(self, truth: GroundTruth, stage: Stage) -> None:
+    def __init__(self, truth: GroundTruth, stage: Testbed) -> None:
         self._truth = truth
         self._stage = stage
         self.false_deaths: list[tuple[str, str]] = []

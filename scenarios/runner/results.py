@@ -31,7 +31,7 @@ class Verdict:
 
 
 @dataclass(frozen=True, slots=True)
-class PlayedEvent:
+class ExecutedEvent:
     at: float
     index: int
     """In the timeline."""
@@ -41,10 +41,10 @@ class PlayedEvent:
 
 
 @dataclass(frozen=True, slots=True)
-class Play:
+class RunResult:
     seconds: float
     verdicts: tuple[Verdict, ...]
-    events: tuple[PlayedEvent, ...]
+    events: tuple[ExecutedEvent, ...]
     hosts: tuple[str, ...]
     sent: Mapping[str, tuple[int, int]]
     """The messages and bytes that each host has sent since the meshes were formed and idle."""

@@ -13,18 +13,18 @@ from typing import Any, TypeVar
 
 import orjson
 
-from scenarios.runner.results import Play
-from scenarios.runner.testbed import Limit
-from scenarios.script.files import again, legible
-from scenarios.script.model import LARGEST, SMALLEST, Script
+from scenarios.runner.results import RunResult
+from scenarios.runner.testbed import Limitation
+from scenarios.script.files import again, printable_path
+from scenarios.script.model import MAX_NODES, MIN_NODES, Script
 from scenarios.script.reading import parse
 from smeg import __version__
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
-FORM = 2
+FORMAT_VERSION = 2
 MAX_RECORD_BYTES = 256 * 1024 * 1024
-MOST_SEED = 2**63 - 1
+MAX_SEED = 2**63 - 1
 """The largest number that a record can hold."""
 WORLDS = ("simulated", "real")
 T = TypeVar("T")
@@ -61,7 +61,7 @@ class Run:
 
 
 @dataclass(frozen=True, slots=True)
-class Recorded:
+class RecordedRun:
     """The parts of a record that a replay needs."""
 
     origin: Run
@@ -72,15 +72,15 @@ class Recorded:
     """The version of smegmesh that made the record."""
 
 
-def write(path: Path, run: Run, limits: Sequence[Limit], play: Play) -> bool:
+def write(path: Path, run: Run, limits: Sequence[Limitation], play: RunResult) -> bool:
     """Write the record of a run, and make its folder if necessary. Returns whether it replaced a different record.
 
     Raises `LocalError`.
     """
     record = orjson.dumps({
-        "form": FORM,
+        "form": FORMAT_VERSION,
         "version": __version__,
-        "source": legible(Path(run.script.source).name),
+        "source": printable_path(Path(run.script.source).name),
         "script": run.script.text,
         "world": run.world,
         "nodes": run.nodes,
@@ -153,7 +153,7 @@ def check_writable(path: Path) -> None:
                 entry.unlink() if entry in files else entry.rmdir()
 
 
-def read(path: Path) -> Recorded:
+def read(path: Path) -> RecordedRun:
     """Read the record of a run. Raises `LocalError` if the file is not one."""
     try:
         if path.stat().st_size > MAX_RECORD_BYTES:
@@ -164,11 +164,13 @@ def read(path: Path) -> Recorded:
     except orjson.JSONDecodeError as error:
         raise LocalError("bad-record", f"{path} is not JSON: {error}", "see `run --report`") from error
     try:
-        if fields["form"] != FORM:
-            raise LocalError("bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORM}")
+        if fields["form"] != FORMAT_VERSION:
+            raise LocalError(
+                "bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORMAT_VERSION}"
+            )
         verdicts = ((_typed(v["line"], int), _typed(v["about"], str), v["held"] is True) for v in fields["verdicts"])
         marks = tuple(_typed(mark, str) for mark in fields["marks"])
-        return Recorded(_origin(fields), tuple(verdicts), marks, _typed(fields["version"], str))
+        return RecordedRun(_origin(fields), tuple(verdicts), marks, _typed(fields["version"], str))
     except (KeyError, TypeError, ValueError) as error:
         raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
 
@@ -183,8 +185,8 @@ def _origin(fields: Any) -> Run:
     )
     if origin.world not in WORLDS:
         raise ValueError(f"its world is {origin.world!r}, and there are {' and '.join(WORLDS)}")
-    if not SMALLEST <= origin.nodes <= LARGEST:
-        raise ValueError(f"it has {origin.nodes} hosts, and a run has {SMALLEST} to {LARGEST}")
+    if not MIN_NODES <= origin.nodes <= MAX_NODES:
+        raise ValueError(f"it has {origin.nodes} hosts, and a run has {MIN_NODES} to {MAX_NODES}")
     if not 1 <= origin.patience <= 100:
         raise ValueError(f"its patience is {origin.patience}")
     return origin

@@ -16,11 +16,11 @@ from scenarios.runner.checks import NOBODY, Checks
 from scenarios.runner.ground_truth import GroundTruth
 from scenarios.runner.host_chooser import HostChooser
 from scenarios.runner.observations import Observations
-from scenarios.runner.results import Play, PlayedEvent, Verdict
-from scenarios.runner.testbed import PlannedAct, Stage
+from scenarios.runner.results import ExecutedEvent, RunResult, Verdict
+from scenarios.runner.testbed import ResolvedAction, Testbed
 from scenarios.runner.time_series import TimeSeries
 from scenarios.script import actions as a
-from scenarios.script.expectations import OF_ALL_TIME
+from scenarios.script.expectations import CUMULATIVE_CHECKS
 from scenarios.script.model import Event, Expectation, Script, When
 from scenarios.script.verb import LastingFault
 from smeg.errors import LocalError
@@ -40,11 +40,11 @@ Progress = Callable[[float, str], None]
 """Gets the time and a line of text."""
 
 
-class Director:
+class ScenarioRunner:
     def __init__(
         self,
         script: Script,
-        stage: Stage,
+        stage: Testbed,
         nodes: int,
         seed: int,
         progress: Progress = lambda now, words: None,
@@ -66,14 +66,14 @@ class Director:
         self._series = TimeSeries(self._truth, stage)
         self._upcoming = deque(enumerate(script.timeline))
         """The events that have not happened yet, each with its index in the timeline."""
-        self._queue: list[tuple[float, int, PlannedAct, int]] = []
+        self._queue: list[tuple[float, int, ResolvedAction, int]] = []
         self._order = count()
         self._newest_fault: dict[tuple[type[a.Action], str], int] = {}
         """The last event of each kind of fault that ends by itself, by kind and host. The host is empty if the fault is
         one of the whole network."""
         self._ends_at: dict[int, float] = {}
         """By event: when its last part was done, or will be."""
-        self._played: list[PlayedEvent] = []
+        self._played: list[ExecutedEvent] = []
         self._verdicts: dict[int, Verdict] = {}
         """By index in the list of expectations."""
         self._impossible: list[Verdict] = []
@@ -87,7 +87,7 @@ class Director:
         self._sent_at_start: dict[str, tuple[int, int]] = {}
         """By host: messages and bytes."""
 
-    def play(self) -> Play:
+    def play(self) -> RunResult:
         """Play the whole script. Raises `LocalError` if the world itself fails."""
         stage = self._stage
         self._report(0.0, f"{len(self._truth.hosts)} hosts start")
@@ -123,7 +123,7 @@ class Director:
         """Whether the meshes were formed and idle, so that the timeline could begin."""
         return bool(self._sent_at_start)
 
-    def aborted(self, why: str) -> Play:
+    def aborted(self, why: str) -> RunResult:
         """The result of the run until the world failed. This failure is part of it."""
         line = self._played[-1].line if self._played else 1
         self._impossible.append(Verdict(line, "run: goes on to its end", False, round(self._stage.now, 6), why))
@@ -159,7 +159,7 @@ class Director:
         hosts = self._checks.chooser.hosts(action.selection) if action.selection is not None else ()
         self._report(now, f"{event.name}: {_describe(event, hosts)}")
         self._checks.chooser.subjects[index] = hosts
-        self._played.append(PlayedEvent(round(now, 6), index, event.line, event.name, hosts))
+        self._played.append(ExecutedEvent(round(now, 6), index, event.line, event.name, hosts))
         self._ends_at[index] = self._last_event_ends_at = now
         turns = [(host,) for host in hosts] if action.stagger and hosts else [hosts]
         acts = [(now + number * action.stagger, self._act(action, turn)) for number, turn in enumerate(turns)]
@@ -171,7 +171,7 @@ class Director:
             self._plan(at, act, index)
         self._run_due_acts()
 
-    def _obstacle(self, index: int, event: Event, hosts: tuple[str, ...], act: PlannedAct) -> str:
+    def _obstacle(self, index: int, event: Event, hosts: tuple[str, ...], act: ResolvedAction) -> str:
         """Why an event cannot be carried out. Empty if it can."""
         now, action = self._stage.now, event.action
         by_founder = isinstance(action, a.Rules) and action.hosts == a.FOUNDER
@@ -197,28 +197,28 @@ class Director:
                 return "all of these hosts are members already"
         return ""
 
-    def _act(self, action: a.Action, hosts: tuple[str, ...]) -> PlannedAct:
+    def _act(self, action: a.Action, hosts: tuple[str, ...]) -> ResolvedAction:
         chooser = self._checks.chooser
         match action:
             case a.Partition(sides):
-                return PlannedAct(action, (), chooser.sides(sides))
+                return ResolvedAction(action, (), chooser.sides(sides))
             case a.Traffic(_, to):
-                return PlannedAct(action, hosts, pairs=tuple(self._checks.pairs(hosts, chooser.hosts(to))))
+                return ResolvedAction(action, hosts, pairs=tuple(self._checks.pairs(hosts, chooser.hosts(to))))
             case a.Block(_, to):
                 pairs = tuple((one, other) for one, other in product(hosts, chooser.hosts(to)) if one != other)
-                return PlannedAct(action, hosts, pairs=pairs)
+                return ResolvedAction(action, hosts, pairs=pairs)
             case a.CopyState(_, of):
-                return PlannedAct(action, hosts, original=next(iter(chooser.hosts(of)), ""))
+                return ResolvedAction(action, hosts, original=next(iter(chooser.hosts(of)), ""))
             case a.Restart():
-                return PlannedAct(a.Stop(action.hosts), hosts)
-        return PlannedAct(action, hosts)
+                return ResolvedAction(a.Stop(action.hosts), hosts)
+        return ResolvedAction(action, hosts)
 
-    def _plan(self, at: float, act: PlannedAct, event: int) -> None:
+    def _plan(self, at: float, act: ResolvedAction, event: int) -> None:
         action = self._script.timeline[event].action
         parts = [(at, act)]
         match action:
             case a.Restart(hosts, _, away):
-                parts.append((at + away, PlannedAct(a.Start(hosts), act.hosts)))
+                parts.append((at + away, ResolvedAction(a.Start(hosts), act.hosts)))
             case a.Flap():
                 parts += [(at + after, replace(act, undo=is_up)) for after, is_up in _link_changes(action)]
         # An event is over with its last part. The end of a fault does not count as one, because the fault takes effect
@@ -235,7 +235,7 @@ class Director:
             _, _, act, event = heapq.heappop(self._queue)
             self._do(act, event)
 
-    def _do(self, act: PlannedAct, event: int) -> None:
+    def _do(self, act: ResolvedAction, event: int) -> None:
         self._last_act_at = self._stage.now
         if isinstance(act.action, LastingFault):
             kind, whole = type(act.action), ("",)
@@ -314,7 +314,7 @@ class Director:
             wrong = {index: self._checks.failure(one.check) for index, one in left.items()}
             late = self._stage.now >= end
             for index in list(left):
-                if late or not wrong[index] or isinstance(left[index].check, OF_ALL_TIME):
+                if late or not wrong[index] or isinstance(left[index].check, CUMULATIVE_CHECKS):
                     self._record_verdict(index, left.pop(index), not wrong[index], wrong[index] or "it held")
             if left:
                 self._stage.run(STEP)
@@ -330,14 +330,14 @@ class Director:
         elif one.when is When.EVENTUALLY:
             self._report(now, f"{one.text}: {what}")
 
-    def _finish(self) -> Play:
+    def _finish(self) -> RunResult:
         verdicts = [self._verdicts[index] for index in sorted(self._verdicts)]
         sent = {
             host: (messages - self._sent_at_start[host][0], volume - self._sent_at_start[host][1])
             for host, (messages, volume) in self._stage.sent().items()
         }
         self._series.end()
-        return Play(
+        return RunResult(
             round(self._stage.now, 6),
             (*verdicts, *self._impossible),
             tuple(self._played),

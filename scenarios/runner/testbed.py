@@ -1,4 +1,4 @@
-"""`Stage` is the interface of the world in which a script is played: its actions and its observations.
+"""`Testbed` is the interface of the world in which a script is played: its actions and its observations.
 
 A script can be played in two worlds. Before the run, `limits` lists what a world cannot do or observe. Hosts have the
 names that the script gives them. Times are seconds since the meshes were formed and idle.
@@ -17,7 +17,7 @@ from scenarios.script.actions import Action
 
 
 @dataclass(frozen=True, slots=True)
-class PlannedAct:
+class ResolvedAction:
     """An action to be carried out now, and the hosts that were chosen for it."""
 
     action: Action
@@ -33,7 +33,7 @@ class PlannedAct:
 
 
 @dataclass(frozen=True, slots=True)
-class Limit:
+class Limitation:
     """Something in a script that a world cannot do, or cannot observe."""
 
     line: int
@@ -56,7 +56,7 @@ class DaemonView:
     leader: str | None
 
 
-def most_followed(views: Iterable[DaemonView | None]) -> tuple[str | None, int]:
+def most_followed_leader(views: Iterable[DaemonView | None]) -> tuple[str | None, int]:
     """The leader that most daemons follow, and their number."""
     votes = Counter(view.leader for view in views if view is not None and view.leader is not None)
     return min(votes.items(), key=lambda each: (-each[1], each[0]), default=(None, 0))
@@ -87,8 +87,8 @@ class Observer(Protocol):
         """A daemon has reported a refusal or an alarm."""
 
 
-class Stage(Protocol):
-    limits: list[Limit]
+class Testbed(Protocol):
+    limits: list[Limitation]
     traffic: Traffic
 
     @property
@@ -100,7 +100,7 @@ class Stage(Protocol):
     def run(self, seconds: float) -> None:
         """Let time pass. Raises `LocalError` if a daemon fails by itself."""
 
-    def do(self, act: PlannedAct) -> None:
+    def do(self, act: ResolvedAction) -> None:
         """Carry out any action but `traffic`. Raises `LocalError` if it is refused."""
 
     def close(self) -> None: ...

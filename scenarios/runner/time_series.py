@@ -7,10 +7,10 @@ from statistics import median_low
 from typing import Any, NamedTuple
 
 from scenarios.runner.ground_truth import GroundTruth, HostState
-from scenarios.runner.testbed import PlannedAct, Stage, most_followed
+from scenarios.runner.testbed import ResolvedAction, Testbed, most_followed_leader
 from scenarios.script import actions as a
 
-MOST_SAMPLES = 1200
+MAX_SAMPLES = 1200
 """Samples of a run. If there are more, every second one is removed, and from then on they are taken half as often."""
 MAX_CHANGES = 100_000
 """Changes of hosts that are kept, and actions that are kept. Later ones are left out."""
@@ -48,7 +48,7 @@ class HostSample(NamedTuple):
 
 
 class TimeSeries:
-    def __init__(self, truth: GroundTruth, stage: Stage) -> None:
+    def __init__(self, truth: GroundTruth, stage: Testbed) -> None:
         self._truth = truth
         self._stage = stage
         self.meshes = tuple(truth.members)
@@ -75,7 +75,7 @@ class TimeSeries:
     def end(self) -> None:
         self.after = {host: self._host_sample(host) for host in self._truth.hosts}
 
-    def done(self, act: PlannedAct, event: int, now: float) -> None:
+    def done(self, act: ResolvedAction, event: int, now: float) -> None:
         """Record an action that was carried out. `event` is the index of its event in the timeline."""
         if len(self.acts) < MAX_CHANGES:
             self.acts.append((round(now, 6), event, act.undo))
@@ -111,7 +111,7 @@ class TimeSeries:
         meshes = [self._mesh_sample(mesh) for mesh in self.meshes]
         self.samples.append(Sample(round(now, 3), messages, sum(volumes), busiest, meshes))
         self._sent, self._sampled_at, self._skipped = sent, now, 0
-        if len(self.samples) > MOST_SAMPLES:
+        if len(self.samples) > MAX_SAMPLES:
             self._thin()
 
     def _thin(self) -> None:
@@ -129,7 +129,7 @@ class TimeSeries:
         opinions = Counter(view.silent for view in views)
         alive = [len(members) - len(members & silent) for silent, count in opinions.items() for _ in range(count)]
         spread = (min(alive), median_low(alive), max(alive)) if alive else (0, 0, 0)
-        return MeshSample(*most_followed(views), len(members), len(running), *spread)
+        return MeshSample(*most_followed_leader(views), len(members), len(running), *spread)
 
     def _state(self, host: str) -> str:
         state = self._truth.host_states[host]

@@ -19,8 +19,19 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from scenarios.script.selectors import EVERYONE, Rest, Selection
-from scenarios.script.values import FIRST, MOST, Count, Factor, Mesh, Offset, Seconds, Share, Sides, by_word
-from scenarios.script.verb import Category, Command, LastingFault, LinkFeature, News, RandomFault, Verb
+from scenarios.script.values import (
+    FIRST_MESH,
+    MAX_COUNT,
+    Count,
+    Factor,
+    Mesh,
+    Offset,
+    Seconds,
+    Share,
+    Sides,
+    classes_by_keyword,
+)
+from scenarios.script.verb import Category, Command, LastingFault, LinkFeature, RandomFault, Verb, VisibleChange
 
 Hosts = Annotated[Selection, "which hosts"]
 Every = Annotated[Seconds, "the time between one host and the next; 0 is all at once"]
@@ -28,7 +39,7 @@ Lasts = Annotated[Seconds, "how long it lasts; 0 is until another event ends it"
 LastsAlone = Annotated[Seconds, "how long it lasts; 0 is to the end of the run"]
 FOREVER = Seconds(0.0)
 AT_ONCE = Seconds(0.0)
-AWAY = Seconds(1.0)
+DEFAULT_DOWNTIME = Seconds(1.0)
 AN_HOUR = Seconds(3600.0)
 BETWEEN_PACKETS = Seconds(0.5)
 FLAP_DOWN = Seconds(2.0)
@@ -36,42 +47,42 @@ FLAP_UP = Seconds(5.0)
 FOUNDER = Selection(())
 NO_JUMP = Offset(0.0)
 NO_DRIFT = Factor(1.0)
-SHORTEST = 0.05
+MIN_INTERVAL = 0.05
 """In seconds. The shortest interval at which something may be repeated."""
 
 
 @dataclass(frozen=True, slots=True)
-class OfHosts(Verb):
+class HostVerb(Verb):
     """The fields of verbs that only name their hosts."""
 
     hosts: Hosts
     every: Every = AT_ONCE
 
 
-class Start(OfHosts):
+class Start(HostVerb):
     """Starts the daemon with the disk that it had. A host that is off is switched on first."""
 
     category = Category.REPAIR
-    news = News.HOSTS_BACK
+    visible_change = VisibleChange.HOSTS_BACK
 
 
-class Stop(OfHosts):
+class Stop(HostVerb):
     """Stops the daemon as a service manager does: it removes its interfaces. A paused daemon does so when it is
     resumed."""
 
-    news = News.HOSTS_GONE
+    visible_change = VisibleChange.HOSTS_GONE
 
 
-class Kill(OfHosts):
+class Kill(HostVerb):
     """Kills the daemon like `kill -9`. Its host stays up, resets connections and refuses new ones. Its tunnels stay."""
 
-    news = News.HOSTS_GONE
+    visible_change = VisibleChange.HOSTS_GONE
 
 
-class PowerOff(OfHosts):
+class PowerOff(HostVerb):
     """The host loses power without warning. Its disk stays."""
 
-    news = News.HOSTS_GONE
+    visible_change = VisibleChange.HOSTS_GONE
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,18 +93,18 @@ class Pause(LastingFault):
     lasts: Lasts = FOREVER
     every: Every = AT_ONCE
 
-    news = News.HOSTS_GONE
+    visible_change = VisibleChange.HOSTS_GONE
     in_random_scripts = RandomFault(2, "peers", (0.5, 2, 5, 12, 40), ("pause: {hosts: HOSTS, lasts: SECONDS}",))
 
     def is_ended_by(self, later: Verb) -> bool:
         return isinstance(later, Resume)
 
 
-class Resume(OfHosts):
+class Resume(HostVerb):
     """Lets a paused daemon go on, like SIGCONT."""
 
     category = Category.REPAIR
-    news = News.HOSTS_BACK
+    visible_change = VisibleChange.HOSTS_BACK
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,9 +125,9 @@ class Restart(Verb):
 
     hosts: Hosts
     every: Every = AT_ONCE
-    away: Annotated[Seconds, "how long it is down in between"] = AWAY
+    away: Annotated[Seconds, "how long it is down in between"] = DEFAULT_DOWNTIME
 
-    news = News.HOSTS_BACK
+    visible_change = VisibleChange.HOSTS_BACK
 
     @property
     def busy_for(self) -> float:
@@ -126,7 +137,7 @@ class Restart(Verb):
 class Cut(Verb):
     """A fault that drops the packets between some hosts until `heal`."""
 
-    news = News.LIVENESS
+    visible_change = VisibleChange.LIVENESS
     needs = LinkFeature.DROP
     stays = True
 
@@ -155,7 +166,7 @@ class Heal(Verb):
     hosts: Annotated[Selection, "which hosts; only everyone is possible"] = EVERYONE
 
     category = Category.REPAIR
-    news = News.LIVENESS
+    visible_change = VisibleChange.LIVENESS
     affects_network = True
 
     def mistake(self) -> tuple[str, str] | None:
@@ -171,7 +182,7 @@ class Isolate(Cut):
     hosts: Hosts
     receiving: Annotated[bool, "yes for the opposite: they receive nothing, but what they send arrives"] = False
 
-    news = News.HOSTS_CUT_OFF
+    visible_change = VisibleChange.HOSTS_CUT_OFF
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,7 +272,7 @@ class Flap(LastingFault):
     down: Annotated[Seconds, "how long it is down each time"] = FLAP_DOWN
     up: Annotated[Seconds, "how long it is up each time"] = FLAP_UP
 
-    news = News.HOSTS_CUT_OFF
+    visible_change = VisibleChange.HOSTS_CUT_OFF
     cuts_link = True
     in_random_scripts = RandomFault(2, "peers", (10, 30, 60), ("flap: {hosts: HOSTS, lasts: SECONDS}",))
 
@@ -270,17 +281,17 @@ class Flap(LastingFault):
         return self.lasts
 
     def mistake(self) -> tuple[str, str] | None:
-        if not self.lasts or min(self.down, self.up) < SHORTEST or self.lasts > MOST * (self.down + self.up):
+        if not self.lasts or min(self.down, self.up) < MIN_INTERVAL or self.lasts > MAX_COUNT * (self.down + self.up):
             wrong = f"is down {self.down:g} s and up {self.up:g} s, for {self.lasts:g} s"
-            return wrong, f"{SHORTEST:g} s or longer each, at most {MOST} times"
+            return wrong, f"{MIN_INTERVAL:g} s or longer each, at most {MAX_COUNT} times"
         return None
 
 
-class Roam(OfHosts):
+class Roam(HostVerb):
     """Gives the host another address. Its connections are lost. A peer announces its new address at once."""
 
 
-class NatRebind(OfHosts):
+class NatRebind(HostVerb):
     """The NATs of these hosts (in groups with `nat: yes`) forget all mappings. Nothing reaches a host until it has sent
     something."""
 
@@ -293,7 +304,7 @@ class Clock(Verb):
     jump: Annotated[Offset, "by how much the wall clock jumps"] = NO_JUMP
     drift: Annotated[Factor, "how many seconds the monotonic clock counts in a second"] = NO_DRIFT
 
-    news = News.LIVENESS
+    visible_change = VisibleChange.LIVENESS
     stays = True
 
     def is_ended_by(self, later: Verb) -> bool:
@@ -334,11 +345,11 @@ class Join(Command):
     """These hosts join a mesh. Its founder invites them with one token that has as many uses."""
 
     hosts: Hosts
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
     every: Every = AT_ONCE
 
     category = Category.REPAIR
-    news = News.MEMBERSHIP
+    visible_change = VisibleChange.MEMBERSHIP
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,10 +357,10 @@ class Leave(Command):
     """These hosts leave a mesh."""
 
     hosts: Hosts
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
     every: Every = AT_ONCE
 
-    news = News.MEMBERSHIP
+    visible_change = VisibleChange.MEMBERSHIP
 
 
 @dataclass(frozen=True, slots=True)
@@ -357,7 +368,7 @@ class Invite(Command):
     """The founder makes a token. Later `join`s of this mesh use it."""
 
     uses: Annotated[Count, "how many hosts can use it"]
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
     expires: Annotated[Seconds, "after this time it is refused"] = AN_HOUR
     ephemeral: Annotated[bool, "whether its users leave at `stop` and `restart`, and are hidden when dead"] = False
 
@@ -367,10 +378,10 @@ class Evict(Command):
     """The founder, who is an admin, evicts these hosts."""
 
     hosts: Hosts
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
     category = Category.FAULT
-    news = News.MEMBERSHIP
+    visible_change = VisibleChange.MEMBERSHIP
 
 
 @dataclass(frozen=True, slots=True)
@@ -378,7 +389,7 @@ class MakeAdmin(Command):
     """The founder makes these hosts admins."""
 
     hosts: Hosts
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
 
 @dataclass(frozen=True, slots=True)
@@ -386,7 +397,7 @@ class Rules(Command):
     """An admin gives a mesh rules that allow everything, or nothing."""
 
     allow: Annotated[bool, "whether they allow everything"]
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
     hosts: Annotated[Selection, "the admin; by default the founder"] = FOUNDER
 
 
@@ -427,8 +438,8 @@ class Traffic(Verb):
         return not self.lasts
 
     def mistake(self) -> tuple[str, str] | None:
-        if self.each < SHORTEST:
-            return f"has {self.each:g} s between two packets", f"{SHORTEST:g} s or longer"
+        if self.each < MIN_INTERVAL:
+            return f"has {self.each:g} s between two packets", f"{MIN_INTERVAL:g} s or longer"
         return None
 
 
@@ -437,5 +448,5 @@ Action = (
     | Duplicate | Reorder | Flap | Roam | NatRebind | Clock | DiskFull | CorruptState | CopyState | Join | Leave
     | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic | Throttle
 )  # fmt: skip
-VERBS: dict[str, type[Action]] = by_word(Action)
+VERBS: dict[str, type[Action]] = classes_by_keyword(Action)
 WORDS = {kind: word for word, kind in VERBS.items()}

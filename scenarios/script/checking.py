@@ -12,7 +12,7 @@ from scenarios.script import expectations as e
 from scenarios.script.model import Begins, Expectation, Group, Script, When
 from scenarios.script.names import NameKind, references, selectors
 from scenarios.script.selectors import EVERYONE, RESERVED, Rest
-from scenarios.script.verb import News
+from scenarios.script.verb import VisibleChange
 
 GONE_OR_BACK = "an event after which hosts are gone, back or new"
 ONE_WORD_SELECTORS = ("everyone", "running", "down", "leader")
@@ -107,7 +107,7 @@ class ScriptChecker:
         """Report the mistakes in the check under `after` of an event."""
         report = partial(self.add_mistake, line, "after")
         self._check_names(check, earlier, report)
-        if isinstance(check, e.OF_ALL_TIME):
+        if isinstance(check, e.CUMULATIVE_CHECKS):
             mistake = f"{e.WORDS[type(check)]} cannot begin to hold: it holds until it fails"
             report(mistake, "a check that can start to hold")
         if isinstance(check, e.KnownByAll) and earlier:
@@ -122,7 +122,7 @@ class ScriptChecker:
             self._check_event_name(expectation.after, events, report)
         if (is_eventual or isinstance(check, e.KnownByAll)) and not events:
             report("has no event to count from", "a timeline with at least one event")
-        if is_eventual and isinstance(check, e.OF_ALL_TIME):
+        if is_eventual and isinstance(check, e.CUMULATIVE_CHECKS):
             report("would always hold at once", "this check under `always` or `at-end`")
         lasts = max([0.0, *(begins for begins, _ in script.schedule())]) + script.lasts
         match check:
@@ -148,7 +148,7 @@ class ScriptChecker:
                 checked, changed = self.script.mesh(check.mesh), self.script.mesh(mesh)
                 if checked != changed:
                     report(f"is about {checked}, and {event.name} about {changed}", f"`mesh: {changed}`")
-            case action if action.news is News.NONE:
+            case action if action.visible_change is VisibleChange.NONE:
                 report(f"after {a.WORDS[type(action)]} no host is gone, back or new", GONE_OR_BACK)
 
     def _check_names(self, item: a.Action | e.Check, events: Collection[str], report: Report) -> None:

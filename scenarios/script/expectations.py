@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 from scenarios.script.selectors import EVERYONE, Selection
 from scenarios.script.values import (
-    FIRST,
+    FIRST_MESH,
     Count,
     EventName,
     Factor,
@@ -20,7 +20,7 @@ from scenarios.script.values import (
     ProblemCode,
     Seconds,
     Share,
-    by_word,
+    classes_by_keyword,
 )
 
 PathKind = Literal["direct", "relay", "tcp"]
@@ -37,7 +37,7 @@ class Converged:
     Hosts whose link is cut are left out."""
 
     hosts: Annotated[Selection, "which hosts, of those whose daemon is up"] = EVERYONE
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class KnownByAll:
     the result is undone before all know it."""
 
     event: Annotated[EventName, "the event, by its `as` or its verb; by default the last one"] = LAST
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
     at_least: Annotated[Share, "the share of the members that is enough"] = ALL
 
 
@@ -79,7 +79,7 @@ class ByPath:
 class OneLeader:
     """All running members that can reach each other follow the same leader, and it is one of them."""
 
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +87,7 @@ class NoLiveNodePruned:
     """No host that is alive and can be reached is pruned. Paused hosts, hosts whose link is cut, and hosts that came
     back less than 5 s ago are left out; clients for 10 s, also after a partition began."""
 
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +152,7 @@ class Hidden:
     """No running member that cannot reach these hosts lists them."""
 
     hosts: Annotated[Selection, "ephemeral members"]
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,7 +160,7 @@ class Dropped:
     """No running member has the records of these hosts any more."""
 
     hosts: Annotated[Selection, "former ephemeral members"]
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +168,7 @@ class Kept:
     """All running members have the records of these hosts."""
 
     hosts: Annotated[Selection, "present or former members"]
-    mesh: Mesh = FIRST
+    mesh: Mesh = FIRST_MESH
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +182,7 @@ Check = (
     Converged | KnownByAll | Reachable | Unreachable | ByPath | OneLeader | NoLiveNodePruned | NoLoop | SharesWithin
     | LeadsThrough | SameAddress | NoInterfaceLeft | Bounded | Told | Hidden | Dropped | Kept | Outage
 )  # fmt: skip
-CHECKS: dict[str, type[Check]] = by_word(Check)
-OF_ALL_TIME = (NoLiveNodePruned, NoLoop, Bounded, Outage)
+CHECKS: dict[str, type[Check]] = classes_by_keyword(Check)
+CUMULATIVE_CHECKS = (NoLiveNodePruned, NoLoop, Bounded, Outage)
 """Checks of the whole run. Once one of them has failed, it never holds again."""
 WORDS = {kind: word for word, kind in CHECKS.items()}

@@ -20,7 +20,7 @@ def library() -> list[Path]:
     return sorted(LIBRARY.glob("*.yaml"))
 
 
-def legible(path: str | Path) -> str:
+def printable_path(path: str | Path) -> str:
     """A path as text. Bytes that are not UTF-8 are replaced."""
     return os.fsencode(path).decode("utf-8", "replace")
 
@@ -29,4 +29,4 @@ def again(script: str | Path, nodes: int, seed: int, world: str = "simulated", p
     """The shell command that repeats a run. `script` is a file, or the name of a scenario in the library."""
     where = f" --world {world}" if world != "simulated" else ""
     slower = f" --patience {str(patience).removesuffix('.0')}" if patience != 1.0 else ""
-    return f"smeg-scenario run {quote(legible(script))} --nodes {nodes} --seed {seed}{where}{slower}"
+    return f"smeg-scenario run {quote(printable_path(script))} --nodes {nodes} --seed {seed}{where}{slower}"

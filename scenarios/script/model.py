@@ -19,7 +19,7 @@ from smeg.errors import LocalError
 REST = "rest"
 GroupSize = int | Share | Literal["rest"]
 NO_TIME = Seconds(0.0)
-LASTS = Seconds(10.0)
+DEFAULT_RUN_ON = Seconds(10.0)
 NO_LOSS = Share(0.0)
 NO_LIMIT = Share(0.0)
 SETTINGS = {
@@ -31,8 +31,8 @@ SETTINGS = {
 }
 """Keys of the configuration that a script can set for all daemons, and the names of these settings in the actors. Their
 values are in seconds."""
-SMALLEST = 2
-LARGEST = 20_000
+MIN_NODES = 2
+MAX_NODES = 20_000
 """The smallest and the largest number of hosts in a run."""
 
 
@@ -138,7 +138,7 @@ class Script:
     settings: dict[str, Seconds] = field(default_factory=dict)
     timeline: tuple[Event, ...] = ()
     expect: tuple[Expectation, ...] = ()
-    lasts: Seconds = LASTS
+    lasts: Seconds = DEFAULT_RUN_ON
     """How long the run goes on after the last event, at least."""
     source: str = field(default="", compare=False)
     """The file from which the script was read."""

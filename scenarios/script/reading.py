@@ -17,8 +17,19 @@ from scenarios.script.actions import VERBS, Heal
 from scenarios.script.checking import ScriptChecker
 from scenarios.script.expectations import CHECKS, Check
 from scenarios.script.files import library
-from scenarios.script.model import LARGEST, LASTS, REST, SETTINGS, SMALLEST, Event, Expectation, Group, Script, When
-from scenarios.script.tables import ABOUT_EVENT, ABOUT_EVENTUALLY, DURATION, SIZE, TEXT, TOP, Spec, specs
+from scenarios.script.model import (
+    DEFAULT_RUN_ON,
+    MAX_NODES,
+    MIN_NODES,
+    REST,
+    SETTINGS,
+    Event,
+    Expectation,
+    Group,
+    Script,
+    When,
+)
+from scenarios.script.tables import DURATION, EVENT_KEYS, EVENTUALLY_KEYS, SIZE, TEXT, TOP_LEVEL_KEYS, Spec, specs
 from scenarios.script.values import LABEL, Kind, Seconds, Sides, nearest_name
 from smeg.config.yaml_nodes import line_of, shape, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
@@ -59,7 +70,7 @@ class ScriptReader(YamlReader):
             self.add_mistake(1, "file", "is empty", "a mapping with at least hosts and timeline or expect")
 
     def _script(self, root: MappingNode, name: str) -> None:
-        entries = self._known(root, "file", TOP)
+        entries = self._known(root, "file", TOP_LEVEL_KEYS)
         groups = self._hosts(entries.get("hosts"))
         meshes = self._lists(entries.get("meshes"), "meshes", "a mesh", MAX_MESHES)
         if "meshes" not in entries:
@@ -75,14 +86,14 @@ class ScriptReader(YamlReader):
             self._settings(entries.get("settings")),
             self._timeline(entries.get("timeline")),
             self._expect(entries.get("expect")),
-            self._seconds(entries, "lasts", LASTS),
+            self._seconds(entries, "lasts", DEFAULT_RUN_ON),
             self._source,
         )
-        if "nodes" not in entries and script.fixed >= SMALLEST:
+        if "nodes" not in entries and script.fixed >= MIN_NODES:
             script = replace(script, nodes=script.fixed)
-        if not SMALLEST <= script.nodes <= LARGEST:
+        if not MIN_NODES <= script.nodes <= MAX_NODES:
             line = entries["nodes"][0] if "nodes" in entries else 1
-            self.add_mistake(line, "nodes", f"is {script.nodes}", f"{SMALLEST} to {LARGEST}")
+            self.add_mistake(line, "nodes", f"is {script.nodes}", f"{MIN_NODES} to {MAX_NODES}")
         lines = {f"meshes.{mesh}": line for mesh, (line, _) in meshes.items()}
         lines |= {f"bridges.{group}": line for group, (line, _) in bridges.items()}
         if groups:
@@ -148,7 +159,7 @@ class ScriptReader(YamlReader):
 
     def _event(self, node: Node) -> Iterator[Event]:
         line, before = line_of(node), len(self.mistakes)
-        entries = self._known(node, "timeline", [*ABOUT_EVENT, *VERBS], "a mapping with one verb, like `kill: leader`")
+        entries = self._known(node, "timeline", [*EVENT_KEYS, *VERBS], "a mapping with one verb, like `kill: leader`")
         found = [(verb, *entries[verb]) for verb in VERBS if verb in entries]
         verb, action = "", None
         if len(found) == 1:
@@ -207,7 +218,7 @@ class ScriptReader(YamlReader):
 
     def _expectation(self, node: Node, when: When) -> Iterator[Expectation]:
         line = line_of(node)
-        about = ABOUT_EVENTUALLY if when is When.EVENTUALLY else ()
+        about = EVENTUALLY_KEYS if when is When.EVENTUALLY else ()
         made = self._check((line, node), when.value, about)
         entries = self._entries(node, when.value, "") if isinstance(node, MappingNode) else {}
         within = self._seconds(entries, "within", 0.0) if about else Seconds(0.0)

@@ -14,9 +14,9 @@ from scenarios.script.values import KINDS, Count, Kind, Seconds, count, one_of, 
 from smeg.replacing import replace
 from smeg.text_decoding import encoding_problem
 
-TOP = ("name", "about", "nodes", "hosts", "meshes", "bridges", "settings", "timeline", "expect", "lasts")
-ABOUT_EVENT = ("at", "after", "wait", "as")
-ABOUT_EVENTUALLY = ("within", "after")
+TOP_LEVEL_KEYS = ("name", "about", "nodes", "hosts", "meshes", "bridges", "settings", "timeline", "expect", "lasts")
+EVENT_KEYS = ("at", "after", "wait", "as")
+EVENTUALLY_KEYS = ("within", "after")
 
 
 @dataclass(frozen=True, slots=True)

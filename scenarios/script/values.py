@@ -29,7 +29,7 @@ Mebibytes = NewType("Mebibytes", int)
 MeshName = NewType("MeshName", str)
 """The name of a mesh. Empty for the first mesh, or the only one."""
 Mesh = Annotated[MeshName, "which mesh; by default the first one"]
-FIRST = MeshName("")
+FIRST_MESH = MeshName("")
 EventName = NewType("EventName", str)
 """The name of an event in the timeline. Empty for the last event."""
 ProblemCode = NewType("ProblemCode", str)
@@ -37,10 +37,10 @@ ProblemCode = NewType("ProblemCode", str)
 Sides = NewType("Sides", tuple[Selection, ...])
 """The sides of a partition, each with its hosts."""
 
-LONGEST = 30 * 24 * 3600.0
+MAX_DURATION = 30 * 24 * 3600.0
 """In seconds. The longest duration that a script can contain."""
 MIB = 1024 * 1024
-MOST = 100_000
+MAX_COUNT = 100_000
 """The highest number that a script can contain, for example of hosts or messages."""
 NAME = re.compile(r"[a-z]([a-z0-9-]{0,38}[a-z0-9])?")
 _NUMBER = re.compile(r"[0-9]{1,9}(\.[0-9]{1,9})?")
@@ -62,7 +62,7 @@ class Kind:
 def seconds(text: str) -> Seconds:
     """For example `5s`, `250 ms`, `1h30m` or `7d`. A bare 0 needs no unit."""
     value = notation.duration(text)
-    if value > LONGEST:
+    if value > MAX_DURATION:
         raise ValueError(f"{short_repr(text)} is longer than 30 days")
     return Seconds(value)
 
@@ -88,16 +88,16 @@ def share(text: str) -> Share:
 
 def count(text: str) -> Count:
     value = notation.whole_number(text)
-    if not 0 <= value <= MOST:
-        raise ValueError(f"{short_repr(text)} is not from 0 to {MOST}")
+    if not 0 <= value <= MAX_COUNT:
+        raise ValueError(f"{short_repr(text)} is not from 0 to {MAX_COUNT}")
     return Count(value)
 
 
 def mebibytes(text: str) -> Mebibytes:
     """For example `100 MiB` or `2 GB`. A number alone means MiB."""
     value = ceil(notation.size(text, MIB) / MIB)
-    if value > MOST:
-        raise ValueError(f"{short_repr(text)} is more than {MOST} MiB")
+    if value > MAX_COUNT:
+        raise ValueError(f"{short_repr(text)} is more than {MAX_COUNT} MiB")
     return Mebibytes(value)
 
 
@@ -140,7 +140,7 @@ def one_of(*words: str) -> Kind:
     return Kind(f"one of {', '.join(words)}", read)
 
 
-def by_word(union: object) -> dict[str, Any]:
+def classes_by_keyword(union: object) -> dict[str, Any]:
     """The classes in a union by their words in scripts: `PowerOff` by `power-off`."""
     return {re.sub("(?<=.)(?=[A-Z])", "-", kind.__name__).lower(): kind for kind in get_args(union)}
 
@@ -150,7 +150,7 @@ KINDS: dict[object, Kind] = {
     Seconds: Kind(notation.DURATION_RULE, seconds),
     Offset: Kind(f"{notation.DURATION_RULE}, with - before it to go back", offset),
     Share: Kind("a percentage from 0 % to 100 %", share),
-    Count: Kind(f"a whole number from 0 to {MOST}", count),
+    Count: Kind(f"a whole number from 0 to {MAX_COUNT}", count),
     Mebibytes: Kind(f"{notation.SIZE_RULE}; a number alone is MiB", mebibytes),
     Factor: Kind("a number from 0.1 to 1000", factor),
     MeshName: Kind("a mesh of this script", name),

@@ -19,7 +19,7 @@ class Category(Enum):
     OTHER = "else"
 
 
-class News(Enum):
+class VisibleChange(Enum):
     """The change that all members have to learn of if `known-by-all` is expected after an event."""
 
     NONE = auto()
@@ -61,7 +61,7 @@ class RandomFault:
 
 class Verb:
     category: ClassVar[Category] = Category.FAULT
-    news: ClassVar[News] = News.NONE
+    visible_change: ClassVar[VisibleChange] = VisibleChange.NONE
     needs: ClassVar[LinkFeature | None] = None
     affects_network: ClassVar[bool] = False
     """Whether it usually affects all hosts. Then a soak counts it once, and not once for each host."""

@@ -16,7 +16,7 @@ import yaml
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script import selectors as s
-from scenarios.script.model import LASTS, Event, Expectation, Group, GroupSize, Script, When
+from scenarios.script.model import DEFAULT_RUN_ON, Event, Expectation, Group, GroupSize, Script, When
 from scenarios.script.selectors import Selection, Selector
 from scenarios.script.tables import Spec, fields_of
 from scenarios.script.values import Factor, Offset, Seconds, Share, Sides
@@ -42,7 +42,7 @@ def write(script: Script, comment: Iterable[str] = ()) -> str:
             for when in When
             if any(one.when is when for one in script.expect)
         }
-    if script.lasts != LASTS:
+    if script.lasts != DEFAULT_RUN_ON:
         mapping["lasts"] = duration(script.lasts)
     text = yaml.safe_dump(mapping, sort_keys=False, default_flow_style=None, width=WIDTH, allow_unicode=True)
     return "".join(f"# {line}\n" for line in comment) + text

@@ -7,18 +7,18 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from scenarios.runner.exit_status import UNABLE
-from scenarios.runner.results import Play, Verdict
+from scenarios.runner.exit_status import UNSUPPORTED_CODE
+from scenarios.runner.results import RunResult, Verdict
 from scenarios.runner.run_record import Run
-from scenarios.runner.scenario_runner import Director
+from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script
 from scenarios.script.names import check_hosts
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.errors import LocalError
 
-DEFECTS = ("actor-failed", "never-at-rest", "never-formed", "daemon-ended")
+DEFECT_CODES = ("actor-failed", "never-at-rest", "never-formed", "daemon-ended")
 """Codes of errors that are not the fault of the script."""
 IMPOSSIBLE_EVENT = "cannot be done"
 
@@ -41,11 +41,11 @@ def attempt(run: Run, enough: Collection[str] = ()) -> Outcome:
     world cannot play the script."""
     script = run.script
     check_hosts(script, run.nodes)
-    stage = SimulatedStage(script, run.nodes, run.seed)
+    stage = SimulatedTestbed(script, run.nodes, run.seed)
     fatal = [limit for limit in stage.limits if limit.fatal]
     if fatal:
         hint = "leave out what is named above"
-        raise LocalError(UNABLE, f"the simulated world cannot do: {fatal[0].what}", hint)
+        raise LocalError(UNSUPPORTED_CODE, f"the simulated world cannot do: {fatal[0].what}", hint)
 
     def fails(verdict: Verdict) -> bool:
         return bool(enough) and not verdict.held and _kind(script, verdict) in enough
@@ -54,9 +54,9 @@ def attempt(run: Run, enough: Collection[str] = ()) -> Outcome:
     before = logging.root.manager.disable
     logging.disable(logging.CRITICAL)
     try:
-        done = Director(script, stage, run.nodes, run.seed, patience=run.patience, enough=fails).play()
+        done = ScenarioRunner(script, stage, run.nodes, run.seed, patience=run.patience, enough=fails).play()
     except LocalError as error:
-        if error.problem.code not in DEFECTS:
+        if error.problem.code not in DEFECT_CODES:
             raise
         return Outcome({_defect(error): error.problem.message}, max(0.0, stage.now))
     finally:
@@ -85,7 +85,7 @@ def _kind(script: Script, verdict: Verdict) -> str:
     return found or f"{verdict.about} {IMPOSSIBLE_EVENT}"
 
 
-def _actions(script: Script, done: Play) -> Counter[str]:
+def _actions(script: Script, done: RunResult) -> Counter[str]:
     counted: Counter[str] = Counter()
     for one in done.events:
         action = script.timeline[one.index].action

@@ -10,22 +10,22 @@ from typing import Any
 import click
 
 from scenarios.runner import run_record
-from scenarios.runner.exit_status import FAILED, HELD, INTERRUPTED, end, say
-from scenarios.runner.run_record import MOST_SEED, Run, check_writable
-from scenarios.script.files import find, legible
-from scenarios.script.model import LARGEST
+from scenarios.runner.exit_status import FAILED, INTERRUPTED, PASSED, print_stderr, run_and_exit
+from scenarios.runner.run_record import MAX_SEED, Run, check_writable
+from scenarios.script.files import find, printable_path
+from scenarios.script.model import MAX_NODES
 from scenarios.script.reading import read
 from scenarios.script.writing import write
 from scenarios.searching.attempt import attempt
 from scenarios.searching.random_scripts import draw
 from scenarios.searching.shrinking import Shrinker, header_comment
-from scenarios.searching.soaking import ACCOUNT, SoakLimits, SoakState, load, soak
+from scenarios.searching.soaking import STATE_FILE, SoakLimits, SoakState, load, soak
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
 
-class Within(click.FloatRange):
+class BoundedFloat(click.FloatRange):
     """A number in a range. Click itself accepts NaN in every range."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
@@ -35,8 +35,8 @@ class Within(click.FloatRange):
         return number
 
 
-SEED = BoundedInt(-MOST_SEED, MOST_SEED)
-DRAWN = BoundedInt(0, MOST_SEED)
+SEED = BoundedInt(-MAX_SEED, MAX_SEED)
+DRAWN = BoundedInt(0, MAX_SEED)
 
 
 @click.command("draw")
@@ -48,7 +48,7 @@ def draw_command(seed: int) -> None:
 
 @click.command("shrink")
 @click.argument("file")
-@click.option("--nodes", type=BoundedInt(2, LARGEST), help="How many hosts. Default: what FILE says.")
+@click.option("--nodes", type=BoundedInt(2, MAX_NODES), help="How many hosts. Default: what FILE says.")
 @click.option("--seed", type=SEED, help="A seed that fails. Default: the one in the record, or 1.")
 @click.option("--seeds", type=BoundedInt(1, 1000), default=1, help="Try up to this many seeds until one fails.")
 @click.option("--tries", type=BoundedInt(1, 100_000), default=200, show_default=True, help="The limit on runs.")
@@ -61,14 +61,14 @@ def shrink_command(
     FILE is a scenario or the record of a run. The result has as few hosts and events as possible.
     """
     source = find(file)
-    end(lambda: _shrink(source, _first_run(source, nodes, seed), seeds, tries, out))
+    run_and_exit(lambda: _shrink(source, _first_run(source, nodes, seed), seeds, tries, out))
 
 
 def _first_run(path: Path, nodes: int | None, seed: int | None) -> Run:
     if path.suffix == ".json":
         run = run_record.read(path).origin
         if run.world == "real":
-            say(f"{legible(path)} is the record of a real run, and is shrunk in the simulated world")
+            print_stderr(f"{printable_path(path)} is the record of a real run, and is shrunk in the simulated world")
             run = replace(run, world="simulated", patience=1.0)
         return replace(run, nodes=nodes or run.nodes, seed=run.seed if seed is None else seed)
     script, _ = read(path)
@@ -78,37 +78,41 @@ def _first_run(path: Path, nodes: int | None, seed: int | None) -> Run:
 def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) -> int:
     path = out or Path(f"{first.script.name}-shrunk.yaml")
     if path.exists() and path.samefile(source):
-        raise LocalError("own-script", f"{legible(path)} is the script itself", "name another file by --out")
+        raise LocalError("own-script", f"{printable_path(path)} is the script itself", "name another file by --out")
     run_record.check_writable(path)
     for seed in range(first.seed, first.seed + seeds):
         run = replace(first, seed=seed)
         outcome = attempt(run)
         if outcome.failures:
             break
-        say(f"everything holds with seed {seed}")
+        print_stderr(f"everything holds with seed {seed}")
     else:
         hint = "name a seed with which it fails (--seed), or try more of them (--seeds)"
         raise LocalError("does-not-fail", f"{first.script.name} does not fail", hint)
     for words in outcome.failures.values():
-        say(f"seed {run.seed}: {words}")
-    shrunk = Shrinker(run, outcome, attempt, tries, say).shrink()
+        print_stderr(f"seed {run.seed}: {words}")
+    shrunk = Shrinker(run, outcome, attempt, tries, print_stderr).shrink()
     text = write(shrunk.run.script, header_comment(shrunk, run, path))
     run_record.write_file(path, text.encode(), "name another one by --out")
     small = shrunk.run
     size = f"{small.nodes} hosts, {len(small.script.timeline)} events, seed {small.seed}"
-    click.echo(f"{legible(path)}: {size}, after {shrunk.runs} runs")
+    click.echo(f"{printable_path(path)}: {size}, after {shrunk.runs} runs")
     if shrunk.exhausted:
-        say(f"the limit on runs was reached: with --tries {tries * 2} the scenario may become smaller")
+        print_stderr(f"the limit on runs was reached: with --tries {tries * 2} the scenario may become smaller")
     if shrunk.interrupted:
-        say("interrupted: the scenario may become smaller")
-    return INTERRUPTED if shrunk.interrupted else HELD
+        print_stderr("interrupted: the scenario may become smaller")
+    return INTERRUPTED if shrunk.interrupted else PASSED
 
 
 @click.command("soak")
 @click.option(
-    "--minutes", type=Within(0, 60 * 24 * 30), default=10.0, show_default=True, help="Stop after this much real time."
+    "--minutes",
+    type=BoundedFloat(0, 60 * 24 * 30),
+    default=10.0,
+    show_default=True,
+    help="Stop after this much real time.",
 )
-@click.option("--hours", type=Within(0, 1e6), default=0.0, help="Stop after this much simulated time.")
+@click.option("--hours", type=BoundedFloat(0, 1e6), default=0.0, help="Stop after this much simulated time.")
 @click.option("--seed", type=DRAWN, default=1, show_default=True, help="The seed of the first scenario.")
 @click.option(
     "--jobs", type=BoundedInt(1, 256), default=1, show_default=True, help="How many scenarios to run in parallel."
@@ -122,22 +126,22 @@ def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) 
 def soak_command(minutes: float, hours: float, seed: int, jobs: int, keep: Path | None, tries: int) -> None:
     """Play random scenarios in the simulator to find failures."""
     limits = SoakLimits(minutes, hours, jobs, tries)
-    end(lambda: _soak(seed, limits, keep))
+    run_and_exit(lambda: _soak(seed, limits, keep))
 
 
 def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
     account = load(keep, seed) if keep is not None else SoakState(seed, seed)
     if keep is not None:
-        check_writable(keep / ACCOUNT)
+        check_writable(keep / STATE_FILE)
     began, before = time.monotonic(), account.scripts
     if before:
-        say(f"continues with seed {account.following}: {account.hours:.1f} virtual hours so far")
+        print_stderr(f"continues with seed {account.following}: {account.hours:.1f} virtual hours so far")
     interrupted = False
     try:
-        soak(account, limits, keep, say)
+        soak(account, limits, keep, print_stderr)
     except KeyboardInterrupt:
         interrupted = True
-        say("interrupted")
+        print_stderr("interrupted")
     took = time.monotonic() - began
     for number, failures in account.failed.items():
         for words in failures.values():
@@ -153,4 +157,4 @@ def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
         f"(seeds {account.first} to {account.following - 1}), {len(account.failed) + account.unkept} failed; "
         f"{account.scripts - before} scripts in {took:.0f} s"
     )
-    return INTERRUPTED if interrupted else FAILED if account.failed else HELD
+    return INTERRUPTED if interrupted else FAILED if account.failed else PASSED

@@ -58,7 +58,7 @@ ALL = "all"
 """Stands for all hosts, where it is not known by name which of them have a fault."""
 
 
-class Faults:
+class FaultGenerator:
     def __init__(self, chance: Random, topology: Script, interval: float) -> None:
         """`interval`: seconds between two heartbeats."""
         self._chance = chance

@@ -15,7 +15,7 @@ from scenarios.script.model import Begins, Group, Script, group_of
 from scenarios.script.reading import parse
 from scenarios.script.values import Seconds, Share
 from scenarios.script.writing import write
-from scenarios.searching.random_faults import Faults
+from scenarios.searching.random_faults import FaultGenerator
 from smeg.replacing import replace
 
 MENDED = "mended"
@@ -35,7 +35,7 @@ def draw(seed: int) -> Script:
     topology = draw_topology(chance)
     settings = _settings(chance) if chance.random() < 0.25 else {}
     interval = settings.get("heartBeatInterval", DEFAULT_INTERVAL)
-    faults = Faults(chance, topology, interval)
+    faults = FaultGenerator(chance, topology, interval)
     for _ in range(chance.randint(1, 12)):
         faults.add_random()
     # The founder is always up, so this event has a host even if nobody is down.
@@ -57,7 +57,7 @@ def _settings(chance: Random) -> dict[str, Seconds]:
     }
 
 
-def _expected(topology: Script, faults: Faults, recovery: float, packets: bool) -> list[str]:
+def _expected(topology: Script, faults: FaultGenerator, recovery: float, packets: bool) -> list[str]:
     changed = {group_of(name) for name in faults.left}
     stable = [group for group in topology.hosts if group.begins is not Begins.OUTSIDE and group.name not in changed]
     names = [group.name for group in stable]

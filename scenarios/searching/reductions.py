@@ -11,14 +11,14 @@ from collections.abc import Callable, Collection
 
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
-from scenarios.script.model import SMALLEST, Event, Script, When, group_of
+from scenarios.script.model import MIN_NODES, Event, Script, When, group_of
 from scenarios.script.names import references
 from scenarios.script.selectors import EVERYONE, Named
 from scenarios.script.values import Seconds
 from smeg.replacing import replace
 
 
-def only(script: Script, kinds: Collection[str], lines: Collection[int] = ()) -> Script:
+def only_checks(script: Script, kinds: Collection[str], lines: Collection[int] = ()) -> Script:
     """The script with only those expectations that use one of these checks. If `lines` is not empty, they must also be
     on one of these lines."""
     expect = (one for one in script.expect if e.WORDS[type(one.check)] in kinds)
@@ -53,7 +53,7 @@ def without_group(script: Script, name: str) -> Script | None:
     hosts = tuple(group for group in script.hosts if group.name != name)
     gone = script.group(name).count
     nodes = script.nodes - gone if isinstance(gone, int) else script.nodes
-    if not hosts or nodes < SMALLEST:
+    if not hosts or nodes < MIN_NODES:
         return None
     named = {mesh: tuple(one for one in groups if one != name) for mesh, groups in script.meshes.items()}
     bridges = {group: meshes for group, meshes in script.bridges.items() if group != name}
@@ -103,13 +103,13 @@ def _unless_empty(before: Script, after: Script) -> Script | None:
     return after if after.expect or not before.expect else None
 
 
-def sized(script: Script, sizes: dict[str, int]) -> Script:
+def resized(script: Script, sizes: dict[str, int]) -> Script:
     """The script with other numbers of hosts in some groups. All groups must then have a fixed number."""
     hosts = tuple(replace(group, count=sizes.get(group.name, group.count)) for group in script.hosts)
     return replace(script, hosts=hosts, nodes=sum(int(group.count) for group in hosts))
 
 
-def undoes_as_much(before: Script, after: Script) -> bool:
+def leaves_no_new_fault(before: Script, after: Script) -> bool:
     """Whether `after` has no fault that lasts to the end, unless `before` has it, too."""
     return _lasting_faults(after) <= _lasting_faults(before)
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from scenarios.runner.run_record import Run
 from scenarios.script.files import again
-from scenarios.script.model import SMALLEST, Script
+from scenarios.script.model import MIN_NODES, Script
 from scenarios.script.reading import parse
 from scenarios.script.writing import write
 from scenarios.searching import reductions as r
@@ -29,7 +29,7 @@ Progress = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Shrunk:
+class ShrinkResult:
     run: Run
     outcome: Outcome
     """The outcome of the smallest run. It has the failure that was the first one in the original run."""
@@ -52,11 +52,11 @@ class Shrinker:
         of it, or may be independent."""
         self._before = frozenset(outcome.failures)
         # With fixed numbers of hosts instead of shares, the names and the random choices stay the same.
-        self._best = replace(run, script=r.sized(run.script, run.script.counts(run.nodes)))
+        self._best = replace(run, script=r.resized(run.script, run.script.counts(run.nodes)))
         self._outcome = outcome
         self._tried: set[tuple[str, int]] = set()
 
-    def shrink(self) -> Shrunk:
+    def shrink(self) -> ShrinkResult:
         """Make the script smaller until no smaller version fails, all permitted runs are used, or the user presses
         Ctrl-C."""
         interrupted = False
@@ -64,10 +64,10 @@ class Shrinker:
             self._search()
         except KeyboardInterrupt:
             interrupted = True
-        return Shrunk(self._best, self._outcome, self._runs, self._runs >= self._tries, interrupted)
+        return ShrinkResult(self._best, self._outcome, self._runs, self._runs >= self._tries, interrupted)
 
     def _search(self) -> None:
-        self._try(r.only(self._best.script, self._kinds, self._outcome.lines))
+        self._try(r.only_checks(self._best.script, self._kinds, self._outcome.lines))
         smaller = True
         # Remove hosts first. This makes each run cheaper, and does not shorten the time in which the run has to fail.
         self._fewer_hosts()
@@ -87,7 +87,7 @@ class Shrinker:
                 return False
             self._tried.add((text, seed))
             read = parse(text, f"{script.name}.yaml")
-            if not r.undoes_as_much(self._best.script, read):
+            if not r.leaves_no_new_fault(self._best.script, read):
                 return False
             run = replace(self._best, script=read, nodes=read.nodes, seed=seed)
             read.counts(run.nodes)
@@ -134,8 +134,8 @@ class Shrinker:
     def _fewer_hosts(self) -> None:
         for group in sorted(self._best.script.hosts, key=lambda group: -int(group.count)):
             for fewer in _fewer(int(group.count)):
-                script = r.sized(self._best.script, {group.name: fewer})
-                if script.nodes >= SMALLEST and self._try(script, OTHER_SEEDS):
+                script = r.resized(self._best.script, {group.name: fewer})
+                if script.nodes >= MIN_NODES and self._try(script, OTHER_SEEDS):
                     break
 
     def _smaller_seed(self) -> None:
@@ -160,7 +160,7 @@ def _parts(count: int, parts: int) -> Iterator[range]:
         yield range(edges[number], edges[number + 1])
 
 
-def header_comment(shrunk: Shrunk, first: Run, path: Path) -> list[str]:
+def header_comment(shrunk: ShrinkResult, first: Run, path: Path) -> list[str]:
     """The comment for the file of a shrunk script, as lines: how it was shrunk, how it fails, and how to repeat
     this."""
     run = shrunk.run

@@ -30,8 +30,8 @@ from smeg import __version__
 from smeg.errors import LocalError
 
 FORM = 1
-ACCOUNT = "soak.json"
-MOST_KEPT = 100
+STATE_FILE = "soak.json"
+MAX_KEPT = 100
 """Failures that are kept. Later ones are only counted."""
 AHEAD = 2
 """Scripts that wait for each process."""
@@ -52,7 +52,7 @@ class SoakState:
     failed: dict[str, dict[str, str]] = field(default_factory=dict)
     """By seed: the kinds of failures, with a description of each."""
     unkept: int = 0
-    """How many scripts failed after `MOST_KEPT` failures had been kept."""
+    """How many scripts failed after `MAX_KEPT` failures had been kept."""
 
     @property
     def hours(self) -> float:
@@ -69,7 +69,7 @@ class SoakState:
         self.seconds = round(self.seconds + outcome.seconds, 3)
         self.scripts += 1
         self.acts = dict(sorted((Counter(self.acts) + outcome.acts).items()))
-        if outcome.failures and len(self.failed) >= MOST_KEPT:
+        if outcome.failures and len(self.failed) >= MAX_KEPT:
             self.unkept += 1
         elif outcome.failures:
             self.failed[str(seed)] = outcome.failures
@@ -86,12 +86,12 @@ class SoakLimits:
     """Runs that may be used to shrink one failure."""
 
 
-def play_drawn(seed: int) -> Outcome:
+def run_random_script(seed: int) -> Outcome:
     script = draw(seed)
     return attempt(Run(script, script.nodes, seed, "simulated"))
 
 
-def shrink_drawn(seed: int, tries: int) -> str:
+def shrink_random_script(seed: int, tries: int) -> str:
     """The smallest version of a seed's script that still fails, as YAML text."""
     script = draw(seed)
     first = Run(script, script.nodes, seed, "simulated")
@@ -114,7 +114,7 @@ def soak(account: SoakState, limits: SoakLimits, keep: Path | None, progress: Ca
                 if outcome.failures:
                     progress(f"drawn-{seed} fails: {next(iter(outcome.failures.values()))}")
                     if keep is not None and str(seed) in account.failed:
-                        _keep(keep, seed, outcome, pool.submit(shrink_drawn, seed, limits.tries).result())
+                        _keep(keep, seed, outcome, pool.submit(shrink_random_script, seed, limits.tries).result())
                 if keep is not None:
                     save(account, keep)
                 if time.monotonic() > reported_at + PROGRESS:
@@ -145,7 +145,7 @@ def _outcomes(pool: Executor, account: SoakState, limits: SoakLimits, end: float
     while True:
         enough = bool(limits.hours) and account.hours >= limits.hours
         while len(waiting) < limits.jobs * AHEAD and time.monotonic() < end and not enough:
-            waiting.append((seed, pool.submit(play_drawn, seed)))
+            waiting.append((seed, pool.submit(run_random_script, seed)))
             seed += 1
         if not waiting or enough:
             return
@@ -162,13 +162,13 @@ def _keep(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
 def save(account: SoakState, folder: Path) -> None:
     fields = {"form": FORM, "version": __version__, **asdict(account)}
     fields["deeds"] = fields.pop("acts")
-    write_file(folder / ACCOUNT, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
+    write_file(folder / STATE_FILE, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
 
 
 def load(folder: Path, first: int) -> SoakState:
     """The account in a folder, or a new one that begins with the seed `first`. Raises `LocalError` if the file is not
     an account."""
-    path = folder / ACCOUNT
+    path = folder / STATE_FILE
     if not path.exists():
         return SoakState(first, first)
     try:

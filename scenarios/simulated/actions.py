@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from scenarios.runner.testbed import PlannedAct
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script import actions as a
 from scenarios.simulated.network import Network
 from scenarios.simulated.simulated_host import SimulatedHost
@@ -17,7 +17,7 @@ class SimulatedActions:
         self._network = network
         self._tracer = tracer
 
-    def do(self, act: PlannedAct) -> None:
+    def do(self, act: ResolvedAction) -> None:
         """Raises `LocalError` if the action is impossible."""
         network, internet = self._network, self._tracer.internet
         match act.action:
@@ -46,7 +46,7 @@ class SimulatedActions:
                 for name in act.hosts:
                     self._do_to(self._hosts[name], act)
 
-    def _do_to(self, host: SimulatedHost, act: PlannedAct) -> None:
+    def _do_to(self, host: SimulatedHost, act: ResolvedAction) -> None:
         match act.action:
             case a.Start():
                 host.begin()

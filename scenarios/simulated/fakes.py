@@ -182,7 +182,7 @@ class Prober(Actor):
         return () if self._reached else (NO_TARGET_ANSWERS,)
 
 
-class NoPort:
+class NullPort:
     """A port of WireGuard at which nothing arrives. See `smeg.interface.underlay.WireGuardPort`."""
 
     opened = True
@@ -252,7 +252,7 @@ class LiteralUnderlay:
         return []
 
     def open_port(self, port: int) -> WireGuardPort:
-        return NoPort()
+        return NullPort()
 
     def listen(self, resolved: Callable[[], None]) -> None:
         pass
@@ -261,7 +261,7 @@ class LiteralUnderlay:
         pass
 
 
-class NoDevice(WireGuardDeviceActor):
+class NullDevice(WireGuardDeviceActor):
     """A device actor without an interface. Otherwise, each of thousands of nodes would plan thousands of peers."""
 
     def begin(self, now: float) -> Iterable[Message]:

@@ -11,7 +11,7 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from scenarios.simulated.mesh_documents import GOSSIP_PORT
 from scenarios.simulated.network import Network, State, Station
-from scenarios.simulated.wireguard_over_tcp import Line
+from scenarios.simulated.wireguard_over_tcp import TcpTunnel
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
@@ -70,7 +70,7 @@ class Continued:
 
 
 @dataclass(frozen=True, slots=True)
-class LinesChanged:
+class TcpTunnelsChanged:
     """Other members than before send their WireGuard packets over connections with this host, in one mesh."""
 
     mesh: str
@@ -99,7 +99,7 @@ class SimulatedGossip(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._network.listen(self._station, self)
-        self._network.tcp.listen(self._station.name, lambda mesh: self.address.tell(LinesChanged(mesh)))
+        self._network.tcp.listen(self._station.name, lambda mesh: self.address.tell(TcpTunnelsChanged(mesh)))
         return [m.GossipReady(GOSSIP_PORT, self._addresses)]
 
     def close(self) -> None:
@@ -152,7 +152,7 @@ class SimulatedGossip(Actor):
             case m.PathsChanged() if message.by_tcp or self._by_tcp.get(message.mesh):
                 self._open_tcp_tunnels(message)
                 return self._report_tcp_tunnels(message.mesh)
-            case LinesChanged(mesh):
+            case TcpTunnelsChanged(mesh):
                 return self._report_tcp_tunnels(mesh)
             case Reset():
                 self._station.connections.pop(message.curve, None)
@@ -172,9 +172,9 @@ class SimulatedGossip(Actor):
         lines = {key: self._target(mesh, key) for key in message.by_tcp}
         self._by_tcp[mesh] = now = {key: line[0].name for key, line in lines.items() if line is not None}
         for other in set(before.values()) - set(now.values()):
-            self._network.tcp.close(Line(mesh, own, other))
+            self._network.tcp.close(TcpTunnel(mesh, own, other))
         for other in now.values():
-            self._network.tcp.open(Line(mesh, own, other))
+            self._network.tcp.open(TcpTunnel(mesh, own, other))
 
     def _report_tcp_tunnels(self, mesh: str) -> list[Message]:
         begun = self._by_tcp.get(mesh, {})
@@ -275,7 +275,7 @@ class SimulatedGossip(Actor):
         runtime.call(runtime.time + wait, self.address.tell, message)
 
 
-class LaterGossip(SimulatedGossip):
+class FutureVersionGossip(SimulatedGossip):
     """The Gossip actor of a later version. It also sends payloads and documents that others do not know."""
 
     _sent = 0

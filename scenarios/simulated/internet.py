@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 
 from scenarios.script.model import Group
-from scenarios.simulated.wireguard_over_tcp import TcpLines
+from scenarios.simulated.wireguard_over_tcp import TcpTunnelTable
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.path_state import LOCALHOST
 
@@ -122,7 +122,7 @@ class Internet:
         clock: Callable[[], float],
         passes: Callable[[str, str], bool],
         sites: Mapping[str, Site],
-        tcp: TcpLines,
+        tcp: TcpTunnelTable,
     ) -> None:
         self._clock = clock
         self._passes = passes

@@ -22,7 +22,7 @@ from statistics import NormalDist
 from typing import Any, Protocol
 
 from actors.runtimes.virtual import VirtualRuntime
-from scenarios.simulated.wireguard_over_tcp import TcpLines
+from scenarios.simulated.wireguard_over_tcp import TcpTunnelTable
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
 from smeg.liveness.heartbeat import BEAT_BYTES
@@ -42,7 +42,7 @@ DATAGRAM = 28 + len(seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_ha
 """Bytes of a heartbeat with the headers of IP and UDP. Like every message here, it is not sent again if it is lost."""
 HANDSHAKE = 4.0
 """One-way trips until messages leave on a new connection, for the handshakes of TCP and CURVE."""
-STRAGGLE = 20.0
+MAX_REORDER_FACTOR = 20.0
 """The factor by which a late message takes longer at most."""
 _DRAWS = 1 << 14
 
@@ -135,7 +135,8 @@ class Network:
         self.duplicate = 0.0
         """Share of all messages that arrive twice."""
         self.reordered = 0.0
-        """Share of all messages that take up to `STRAGGLE` times as long, so that later ones overtake them."""
+        """Share of all messages that take up to `MAX_REORDER_FACTOR` times as long, so that later ones overtake
+        them."""
         self.blocked: set[tuple[str, str]] = set()
         """Pairs of host names, each blocked in one direction."""
         self.apart: frozenset[tuple[str, str]] = frozenset()
@@ -149,7 +150,7 @@ class Network:
         self._by_address: dict[str, Station] = {}
         self.shared: set[bytes] = set()
         """Keys that several hosts share."""
-        self.tcp = TcpLines()
+        self.tcp = TcpTunnelTable()
         self.endpoints_change = False
         """Whether there are such keys, or a host has moved. Then a message to the same member may reach another host
         each time."""
@@ -358,7 +359,7 @@ class Network:
             else:
                 del source.opening[target.curve]
         if self.reordered and draw() < self.reordered:
-            delay *= 1.0 + draw() * STRAGGLE
+            delay *= 1.0 + draw() * MAX_REORDER_FACTOR
         self.runtime.call(time + delay, _arrive, (target, source.curve, mesh, channel, payload))
         if self.duplicate and draw() < self.duplicate:
             self.runtime.call(time + delay + self.latency(), _arrive, (target, source.curve, mesh, channel, payload))

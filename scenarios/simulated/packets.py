@@ -121,7 +121,7 @@ class Packets:
             mesh: state for mesh, state in self.states.get(host, {}).items() if state.public_key != key
         }
 
-    def circle(self, at: str, to: IPv6Address) -> tuple[str, ...]:
+    def find_loop(self, at: str, to: IPv6Address) -> tuple[str, ...]:
         """The hosts on the path of a packet that passes the host `at` and then goes in a circle. Empty if it does not.
 
         This looks only at what each host forwards. WireGuard also checks the source of a packet, which would end some

@@ -11,7 +11,7 @@ from actors.gossip.catch_ups import CatchUps
 from actors.gossip.send_queue import SendQueue
 from actors.runtimes.runtime import Runtime
 from scenarios.simulated import costs
-from scenarios.simulated.gossip import LaterGossip, SimulatedGossip
+from scenarios.simulated.gossip import FutureVersionGossip, SimulatedGossip
 from scenarios.simulated.network import BEAT, Network, Station
 from scenarios.simulated.processor import Processor
 from smeg import messages as m
@@ -184,5 +184,5 @@ class QueueingGossip(SimulatedGossip):
         super()._transmit(target, mesh, channel, payload)
 
 
-class LaterQueueingGossip(LaterGossip, QueueingGossip):
+class FutureVersionQueueingGossip(FutureVersionGossip, QueueingGossip):
     """The Gossip actor of a later version on a host with a processor."""

@@ -13,11 +13,11 @@ from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind, Addressable
 from actors.runtimes.base import Actor
-from scenarios.simulated.fakes import NoDevice, Prober, ProbeResult
-from scenarios.simulated.gossip import LaterGossip, Moved, SimulatedGossip
+from scenarios.simulated.fakes import NullDevice, Prober, ProbeResult
+from scenarios.simulated.gossip import FutureVersionGossip, Moved, SimulatedGossip
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.processor import Processor
-from scenarios.simulated.queueing_gossip import LaterQueueingGossip, QueueingGossip
+from scenarios.simulated.queueing_gossip import FutureVersionQueueingGossip, QueueingGossip
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.tunnels import SimulatedInterface
 from scenarios.simulated.underlay import PORT_DESCRIPTOR, InternetUnderlay
@@ -103,7 +103,7 @@ class SimulatedHost(Host):
         self._dialled: set[SimulatedHost] = set()
         """Hosts with which a connection may be made at this moment."""
         if make_interface is None:
-            self._device = NoDevice
+            self._device = NullDevice
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         optional = {}
@@ -141,8 +141,8 @@ class SimulatedHost(Host):
     def _gossip(self, keys: Keys) -> Actor:
         place = self._runtime, self.world.network, self.station
         if self.processor is None:
-            return (LaterGossip if self.is_later_version else SimulatedGossip)(*place, *self.addresses)
-        kind = LaterQueueingGossip if self.is_later_version else QueueingGossip
+            return (FutureVersionGossip if self.is_later_version else SimulatedGossip)(*place, *self.addresses)
+        kind = FutureVersionQueueingGossip if self.is_later_version else QueueingGossip
         return kind(*place, *self.addresses, processor=self.processor, size=self._usual_share)
 
     def _prober(self, keys: Keys) -> Actor:

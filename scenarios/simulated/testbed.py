@@ -12,7 +12,7 @@ from typing import Any
 
 from actors.runtimes.address import ActorKind
 from scenarios.runner.mesh_commands import MeshCommands, OnResult
-from scenarios.runner.testbed import DaemonView, Limit, Observer, PacketPath, PlannedAct
+from scenarios.runner.testbed import DaemonView, Limitation, Observer, PacketPath, ResolvedAction
 from scenarios.runner.traffic import Traffic
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
@@ -49,7 +49,7 @@ RELEASE_3 = {"protocol": Since.EPHEMERAL - 1, "hide_after": 1e9}
 NEEDS_INTERFACES = (e.Reachable, e.Unreachable, e.NoLoop, e.SharesWithin, e.LeadsThrough, e.NoInterfaceLeft, a.Traffic)
 
 
-class SimulatedStage:
+class SimulatedTestbed:
     def __init__(self, script: Script, nodes: int, seed: int) -> None:
         self._script = script
         self._groups = dict(script.names(nodes))
@@ -176,7 +176,7 @@ class SimulatedStage:
         while len(self._marks) + 1 <= self.now + 1e-9:
             self._marks.append(self._trace.hexdigest()[:16])
 
-    def do(self, act: PlannedAct) -> None:
+    def do(self, act: ResolvedAction) -> None:
         self._add_to_trace(type(act.action).__name__, str(act.undo), *act.hosts)
         if isinstance(act.action, a.Leave | a.Evict):
             for name in act.hosts:
@@ -322,17 +322,17 @@ class SimulatedStage:
         return (*self._marks, self._trace.hexdigest()[:16])
 
 
-def limits(script: Script) -> Iterator[Limit]:
+def limits(script: Script) -> Iterator[Limitation]:
     """Everything in a script that this world cannot do or observe."""
     special = next((group for group in script.hosts if group.has_special_network), None)
     if special is not None and len(script.meshes) > 1:
         why = "with such networks the simulated world has only one mesh; use the real world"
-        yield Limit(special.line, f"hosts.{special.name}: special networks and several meshes", why, True)
+        yield Limitation(special.line, f"hosts.{special.name}: special networks and several meshes", why, True)
     for one in script.expect:
         match one.check:
             case e.Bounded():
                 why = "simulated daemons share a process, so only their queues are checked"
-                yield Limit(one.line, "bounded: memory", why, False, one.about)
+                yield Limitation(one.line, "bounded: memory", why, False, one.about)
             case e.NoInterfaceLeft():
                 why = "interfaces are only simulated, so those of the kernel are not checked"
-                yield Limit(one.line, "no-interface-left", why, False, one.about)
+                yield Limitation(one.line, "no-interface-left", why, False, one.about)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import IPv6Address
 
-from scenarios.simulated.fakes import LiteralUnderlay, NoPort
+from scenarios.simulated.fakes import LiteralUnderlay, NullPort
 from scenarios.simulated.internet import Site
 from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.endpoints import Endpoint
@@ -19,7 +19,7 @@ UDP_TEST_PORT = 61000
 PORT_DESCRIPTOR, TRAFFIC_DESCRIPTOR = 1, 2
 
 
-class SimulatedPort(NoPort):
+class SimulatedPort(NullPort):
     """The packets that a daemon sends and reads at its WireGuard port. `wireguard.py` simulates relays."""
 
     descriptors = (PORT_DESCRIPTOR,)

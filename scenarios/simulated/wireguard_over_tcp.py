@@ -17,23 +17,23 @@ FIRST_PORT = 40000
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class TcpTunnel:
     """The line from one host to another, in one mesh."""
 
     mesh: str
     host: str
     other: str
 
-    def back(self) -> Line:
-        return Line(self.mesh, self.other, self.host)
+    def back(self) -> TcpTunnel:
+        return TcpTunnel(self.mesh, self.other, self.host)
 
 
-class TcpLines:
+class TcpTunnelTable:
     def __init__(self) -> None:
         self._wireguard: dict[tuple[str, str], int] = {}
         """By mesh and host: the port at which its WireGuard listens."""
-        self._ports: dict[Line, int] = {}
-        self._lines: dict[tuple[str, int], Line] = {}
+        self._ports: dict[TcpTunnel, int] = {}
+        self._lines: dict[tuple[str, int], TcpTunnel] = {}
         """By host and port."""
         self._changed: dict[str, Callable[[str], None]] = {}
         self._next = count(FIRST_PORT)
@@ -48,14 +48,14 @@ class TcpLines:
     def listens(self, mesh: str, host: str, port: int) -> None:
         self._wireguard[mesh, host] = port
 
-    def open(self, line: Line) -> int:
+    def open(self, line: TcpTunnel) -> int:
         """The port that stands for the other end."""
         if line not in self._ports:
             self._ports[line] = next(self._next)
             self._lines[line.host, self._ports[line]] = line
         return self._ports[line]
 
-    def close(self, line: Line) -> None:
+    def close(self, line: TcpTunnel) -> None:
         """Close both ends, because the host that began the line does not need it any more."""
         for each in (line, line.back()):
             port = self._ports.pop(each, None)

@@ -187,9 +187,9 @@ class BridgedWorld(World):
         new route."""
         for prefix in moved:
             for to in (prefix[0], prefix[-1]):
-                circle = self.packets.circle(host.name, to)
-                if circle:
-                    self.loops.append(f"{self.runtime.time:.3f} s: {' '.join(circle)}")
+                find_loop = self.packets.find_loop(host.name, to)
+                if find_loop:
+                    self.loops.append(f"{self.runtime.time:.3f} s: {' '.join(find_loop)}")
 
     # The present state, and what it should be.
 

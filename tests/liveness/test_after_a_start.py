@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.answers.metrics.families import ProcessUsage
 from smeg.model.timeouts import NEWCOMER_GRACE
 from tests.helpers.variations import long_cases
@@ -14,7 +14,7 @@ STEP = 0.2
 """Seconds between two pings."""
 
 
-def path_events(stage: SimulatedStage, host: str) -> list[str]:
+def path_events(stage: SimulatedTestbed, host: str) -> list[str]:
     events = stage.hosts[host].dashboard.events(None, "", None, 1000)["events"]
     return [event["text"] for event in events if event["kind"] == "path"]
 
@@ -46,7 +46,7 @@ def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(
     ]
 
 
-def alive_according_to(stage: SimulatedStage, host: str) -> set[int]:
+def alive_according_to(stage: SimulatedTestbed, host: str) -> set[int]:
     """The number of living members in `members`, `status` and the metrics."""
     board = stage.hosts[host].dashboard
     lines = board.metrics(stage.now, {}, ProcessUsage()).splitlines()

@@ -7,7 +7,7 @@ from ipaddress import IPv4Interface
 from typing import Any
 
 from actors.node.environment import ActorEnvironment
-from scenarios.simulated.fakes import MemoryDisk, NoDevice
+from scenarios.simulated.fakes import MemoryDisk, NullDevice
 from scenarios.simulated.network import Network
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
@@ -25,7 +25,7 @@ from smeg.replacing import replace
 class WatchedHost(Host):
     """Remembers each IPv4 address that its interface was to have."""
 
-    _device = NoDevice
+    _device = NullDevice
 
     def __init__(self, world: World, number: int) -> None:
         super().__init__(world, number)

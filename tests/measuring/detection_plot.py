@@ -8,7 +8,7 @@ from html import escape
 from math import ceil
 from pathlib import Path
 
-from scenarios.reports.liveness_raster import delays
+from scenarios.reports.liveness_raster import detection_delays
 from scenarios.reports.markup import tag
 from scenarios.reports.run import RunData
 
@@ -23,7 +23,9 @@ def draw(name: str, run: RunData) -> Iterator[tuple[str, str]]:
     """Write `build/NAME.svg` if hosts have failed in the run, and yield the bench's row for it."""
     # A large run records only its first observations, so its later curves would end too low.
     is_cut = run.play.observations.left_out > 0
-    curves = [(event, pairs, times) for event, pairs, times in delays(run) if len(times) >= pairs or not is_cut]
+    curves = [
+        (event, pairs, times) for event, pairs, times in detection_delays(run) if len(times) >= pairs or not is_cut
+    ]
     if curves:
         FOLDER.mkdir(exist_ok=True)
         title = (

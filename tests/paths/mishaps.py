@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import combinations
 from random import Random
 
-from scenarios.runner.testbed import PlannedAct
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script import actions as a
 from scenarios.script.selectors import Everyone
 from tests.paths.random_networks import CLIENTS, Nobody, RandomNetwork
@@ -62,7 +62,7 @@ class TroubledNetwork(RandomNetwork):
 
     def _do(self, action: a.Action, *hosts: str, undo: bool = False) -> None:
         self.story.append(f"{self.stage.now:.0f} s: {type(action).__name__} {' '.join(hosts)}")
-        self.stage.do(PlannedAct(action, hosts, undo=undo))
+        self.stage.do(ResolvedAction(action, hosts, undo=undo))
 
     def _some_hosts(self) -> list[str]:
         return self._random.sample(self.hosts, self._random.choice((1, 1, 2, len(self.hosts))))

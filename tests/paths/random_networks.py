@@ -13,7 +13,7 @@ from random import Random
 
 from scenarios.script.expectations import ByPath
 from scenarios.script.model import Expectation, Group, Script, When
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from scenarios.simulated.wireguard import WireGuard
 
 TIMEOUT = 180.0
@@ -41,17 +41,17 @@ class Nobody:
     def noticed(self, *report: object) -> None: ...
 
 
-def new_stage(counts: Mapping[str, int], seed: int) -> SimulatedStage:
+def new_stage(counts: Mapping[str, int], seed: int) -> SimulatedTestbed:
     """A mesh with so many hosts of each kind. The hosts of an office share a NAT."""
     groups = tuple(
         Group(kind, count, "peer" if kind in PEERS else "client", **(PEERS | CLIENTS)[kind])
         for kind, count in counts.items()
     )
     hosts = sum(counts.values())
-    return SimulatedStage(Script("drawn", "", hosts, groups, {"demo": tuple(counts)}, expect=(BY_PATH,)), hosts, seed)
+    return SimulatedTestbed(Script("drawn", "", hosts, groups, {"demo": tuple(counts)}, expect=(BY_PATH,)), hosts, seed)
 
 
-def started_stage(counts: Mapping[str, int], seed: int) -> SimulatedStage:
+def started_stage(counts: Mapping[str, int], seed: int) -> SimulatedTestbed:
     stage = new_stage(counts, seed)
     stage.set_up(Nobody())
     return stage

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.runner.testbed import PlannedAct
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import NatRebind
 from scenarios.script.selectors import Everyone
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.gossip_versions import Since
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace
@@ -15,7 +15,7 @@ from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
 
 
-def with_direct_path(has_lower_key: bool) -> tuple[SimulatedStage, str, str]:
+def with_direct_path(has_lower_key: bool) -> tuple[SimulatedTestbed, str, str]:
     """A mesh of one peer and two clients, the client that will restart, and the other one."""
     stage = started_stage({"open": 1, "home": 2}, seed=0)
     own, other = sorted(("home-1", "home-2"), key=lambda name: stage.hosts[name].key, reverse=not has_lower_key)
@@ -48,7 +48,7 @@ def test_a_path_that_the_other_end_has_forgotten_heals_within_seconds(
     stage, own, other = with_direct_path(has_lower_key)
     stage.hosts[own].kill_daemon()
     stage.hosts[other].lose_power()
-    stage.do(PlannedAct(NatRebind(Everyone()), (other,)))
+    stage.do(ResolvedAction(NatRebind(Everyone()), (other,)))
     stage.hosts[other].begin()
     stage.run(5.0)
     stage.hosts[own].begin_on_old_interfaces()

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.planned_runs import Run
 from scenarios.run import play
-from scenarios.runner.testbed import PlannedAct
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import NatRebind
 from scenarios.script.files import library
 from scenarios.script.reading import read
@@ -83,7 +83,7 @@ def test_a_client_is_reached_five_seconds_after_its_nat_has_got_another_address(
     stage = started_stage({"open": 2, "home": 2}, seed)
     pairs = [(stage.relay("home-1"), "home-1"), ("home-2", "home-1")]
     assert talk(stage, pairs, 5.0) == []
-    stage.do(PlannedAct(NatRebind(Everyone()), ("home-1",)))
+    stage.do(ResolvedAction(NatRebind(Everyone()), ("home-1",)))
     assert talk(stage, pairs, 0.0) == pairs
     assert talk(stage, pairs, 5.0) == []
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.runner.testbed import PlannedAct
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import PowerOff, Start
 from scenarios.script.selectors import Everyone
 from smeg.documents.endpoints import Endpoint
@@ -244,9 +244,9 @@ def test_udp_is_not_blocked_if_answers_arrive_that_wireguard_refuses(source: str
     """That happens after a boot, until the two ends have compared their preshared keys."""
     stage = started_stage({"open": 1, "home": 1}, seed=0)
     sender = Endpoint(stage.internet.sites["open-1"].addresses[0], 51820) if source == "the peer" else ELSEWHERE
-    stage.do(PlannedAct(PowerOff(Everyone()), ("home-1",)))
+    stage.do(ResolvedAction(PowerOff(Everyone()), ("home-1",)))
     stage.internet.blocked.add(frozenset(stage.hosts))
-    stage.do(PlannedAct(Start(Everyone()), ("home-1",)))
+    stage.do(ResolvedAction(Start(Everyone()), ("home-1",)))
     for _ in range(30):
         stage.run(0.1)
         stage.tunnels.arrived["home-1", 51820].append((sender, response(bytes(8))))

@@ -7,7 +7,7 @@ from itertools import permutations
 import pytest
 
 from scenarios.script.model import Group, Script
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.helpers.variations import long_cases
@@ -26,19 +26,19 @@ def gates_cannot_be_dialled(monkeypatch: pytest.MonkeyPatch) -> None:
     )
 
 
-def started(seed: int, gates: int = 1, gates_have_udp: bool = True) -> SimulatedStage:
+def started(seed: int, gates: int = 1, gates_have_udp: bool = True) -> SimulatedTestbed:
     groups = (
         Group("hub", 1),
         Group("gate", gates, nat=True, udp=gates_have_udp),
         Group("laptop", 1, "client", nat=True),
     )
     script = Script("gates", "", gates + 2, groups, {"demo": ("hub", "gate", "laptop")}, expect=(BY_PATH,))
-    stage = SimulatedStage(script, gates + 2, seed)
+    stage = SimulatedTestbed(script, gates + 2, seed)
     stage.set_up(Nobody())
     return stage
 
 
-def paths_after(stage: SimulatedStage, pairs: list[tuple[str, str]], seconds: float) -> set[str]:
+def paths_after(stage: SimulatedTestbed, pairs: list[tuple[str, str]], seconds: float) -> set[str]:
     assert talk(stage, pairs, seconds) == []
     return {stage.path(*pair) for pair in pairs}
 

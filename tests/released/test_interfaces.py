@@ -206,11 +206,11 @@ def test_the_record_of_a_run_and_the_account_of_a_soak_can_be_read(release: int,
     recorded = run_record.read(tmp_path / "run.json")
     assert (recorded.origin.nodes, recorded.origin.seed) == (4, 1)
     assert {held for _, _, held in recorded.verdicts} == {True}
-    (tmp_path / soaking.ACCOUNT).write_bytes(orjson.dumps(soak))
+    (tmp_path / soaking.STATE_FILE).write_bytes(orjson.dumps(soak))
     account = soaking.load(tmp_path, 1)
     assert account.scripts == soak["scripts"]
     soaking.save(account, tmp_path)
-    assert orjson.loads((tmp_path / soaking.ACCOUNT).read_bytes()).keys() >= soak.keys()
+    assert orjson.loads((tmp_path / soaking.STATE_FILE).read_bytes()).keys() >= soak.keys()
 
 
 REMOVED = frozenset(Path(__file__).with_name("removed_modules.txt").read_text().splitlines()[1:])

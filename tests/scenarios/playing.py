@@ -9,31 +9,31 @@ import pytest
 from click.testing import CliRunner, Result
 
 from scenarios.run import main
-from scenarios.runner.results import Play, Verdict
-from scenarios.runner.scenario_runner import Director
+from scenarios.runner.results import RunResult, Verdict
+from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.script.reading import parse
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.liveness.core import Heartbeat
 
 HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: yes}}\n"
 
 
-def played_on_stage(text: str, nodes: int = 6, hosts: str = HOSTS) -> tuple[Play, SimulatedStage]:
+def played_on_stage(text: str, nodes: int = 6, hosts: str = HOSTS) -> tuple[RunResult, SimulatedTestbed]:
     script = parse(hosts + text, "made.yaml")
-    stage = SimulatedStage(script, nodes, 1)
-    return Director(script, stage, nodes, 1).play(), stage
+    stage = SimulatedTestbed(script, nodes, 1)
+    return ScenarioRunner(script, stage, nodes, 1).play(), stage
 
 
-def played(text: str, nodes: int = 6, hosts: str = HOSTS) -> Play:
+def played(text: str, nodes: int = 6, hosts: str = HOSTS) -> RunResult:
     return played_on_stage(text, nodes, hosts)[0]
 
 
-def verdict(done: Play, about: str) -> Verdict:
+def verdict(done: RunResult, about: str) -> Verdict:
     (found,) = (one for one in done.verdicts if about in one.about)
     return found
 
 
-def failed(done: Play) -> list[str]:
+def failed(done: RunResult) -> list[str]:
     return [f"{one.about}: {one.what}" for one in done.verdicts if not one.held]
 
 

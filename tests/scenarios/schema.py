@@ -11,11 +11,11 @@ from typing import Any, Literal, get_args, get_origin
 
 from scenarios.script.actions import VERBS
 from scenarios.script.expectations import CHECKS
-from scenarios.script.model import LARGEST, SETTINGS, SMALLEST, Begins, Group, GroupSize, When
+from scenarios.script.model import MAX_NODES, MIN_NODES, SETTINGS, Begins, Group, GroupSize, When
 from scenarios.script.selectors import Selection
 from scenarios.script.tables import Spec, specs
 from scenarios.script.values import (
-    MOST,
+    MAX_COUNT,
     NAME,
     Count,
     EventName,
@@ -57,13 +57,13 @@ ABOUT_EVENTUALLY = {
 }
 DURATION = f"0|{notation.DURATION_PATTERN}"
 SHARE = r"0*(100(\.0{1,9})?|[0-9]{1,2}(\.[0-9]{1,9})?) *%"
-WHOLE = {"type": "integer", "minimum": 0, "maximum": MOST}
+WHOLE = {"type": "integer", "minimum": 0, "maximum": MAX_COUNT}
 SCALARS: dict[object, tuple[str, Mapping[str, Any] | None]] = {
     Seconds: (DURATION, {"const": 0}),
     Offset: (f"(- *)?({DURATION})", {"const": 0}),
     Share: (SHARE, None),
     Count: ("[0-9]+", WHOLE),
-    GroupSize: (f"0*[1-9][0-9]*|{SHARE}|rest", {**WHOLE, "minimum": 1, "maximum": LARGEST}),
+    GroupSize: (f"0*[1-9][0-9]*|{SHARE}|rest", {**WHOLE, "minimum": 1, "maximum": MAX_NODES}),
     Mebibytes: (notation.SIZE_PATTERN, WHOLE),
     Factor: (r"[0-9]+(\.[0-9]+)?", {"type": "number", "minimum": 0.1, "maximum": 1000}),
     bool: (notation.BOOLEAN_PATTERN, None),
@@ -80,7 +80,7 @@ def schema() -> dict[str, Any]:
     parts: dict[str, Any] = {
         "name": NAMES,
         "about": {"type": ["string", "number", "boolean", "null"], "maxLength": 2000},
-        "nodes": _scalar("[0-9]+", {"type": "integer", "minimum": SMALLEST, "maximum": LARGEST}),
+        "nodes": _scalar("[0-9]+", {"type": "integer", "minimum": MIN_NODES, "maximum": MAX_NODES}),
         "hosts": {
             "type": "object",
             "minProperties": 1,

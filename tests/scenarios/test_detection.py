@@ -5,9 +5,9 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.runner.scenario_runner import Director
+from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.script.reading import parse
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from tests.scenarios.playing import failed
 
 SEED = 2
@@ -61,7 +61,7 @@ expect:
 )
 def test_all_members_learn_of_each_event_in_time(text: str, settings: dict[str, bool]) -> None:
     script = parse(text, "detection.yaml")
-    stage = SimulatedStage(script, script.nodes, SEED)
+    stage = SimulatedTestbed(script, script.nodes, SEED)
     stage.world.settings |= settings
-    done = Director(script, stage, script.nodes, SEED).play()
+    done = ScenarioRunner(script, stage, script.nodes, SEED).play()
     assert failed(done) == []

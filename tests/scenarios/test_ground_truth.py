@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scenarios.runner.ground_truth import SETTLES, GroundTruth, HostState
-from scenarios.runner.testbed import PlannedAct
+from scenarios.runner.testbed import ResolvedAction
 from scenarios.script import actions as a
 from scenarios.script.reading import parse
 from scenarios.script.selectors import EVERYONE
@@ -20,14 +20,14 @@ VERBS = (a.Start, a.Stop, a.Kill, a.PowerOff, a.Pause, a.Resume)
 def truth(*acts: tuple[type[a.Start | a.Stop | a.Kill | a.PowerOff | a.Pause | a.Resume], str, float]) -> GroundTruth:
     made = GroundTruth(SCRIPT, 5)
     for verb, host, at in acts:
-        made.apply(PlannedAct(verb(EVERYONE), (host,)), at)
+        made.apply(ResolvedAction(verb(EVERYONE), (host,)), at)
     return made
 
 
 def test_a_host_should_be_thought_dead_while_it_is_down_and_alive_soon_after_its_return() -> None:
     made = truth((a.Kill, "peers-1", 1.0), (a.PowerOff, "peers-2", 1.0))
     assert made.expected_dead("demo", "peers-3") == {"peers-1", "peers-2", "late-1"}
-    made.apply(PlannedAct(a.Start(EVERYONE), ("peers-1", "late-1")), 9.0)
+    made.apply(ResolvedAction(a.Start(EVERYONE), ("peers-1", "late-1")), 9.0)
     assert made.expected_dead("demo", "peers-3") == {"peers-2"}
     assert made.may_seem_dead("peers-1", "peers-3", 9.0 + SETTLES)
     assert not made.may_seem_dead("peers-1", "peers-3", 9.1 + SETTLES)
@@ -36,7 +36,7 @@ def test_a_host_should_be_thought_dead_while_it_is_down_and_alive_soon_after_its
 def test_a_paused_host_may_be_thought_dead_but_may_not_think_others_dead() -> None:
     made = truth((a.Pause, "peers-1", 1.0))
     assert made.may_seem_dead("peers-1", "peers-2", 4.0)
-    made.apply(PlannedAct(a.Pause(EVERYONE), ("peers-1",), undo=True), 9.0)
+    made.apply(ResolvedAction(a.Pause(EVERYONE), ("peers-1",), undo=True), 9.0)
     assert made.host_states["peers-1"] is HostState.UP
     assert not made.may_seem_dead("peers-2", "peers-1", 9.1)
     assert not made.has_valid_view("peers-1", 9.1)
@@ -44,20 +44,20 @@ def test_a_paused_host_may_be_thought_dead_but_may_not_think_others_dead() -> No
 
 def test_each_side_of_a_partition_may_think_the_other_dead_and_should() -> None:
     made = truth()
-    made.apply(PlannedAct(a.Partition(()), (), (HOSTS[:2], HOSTS[2:])), 1.0)  # type: ignore[arg-type]
+    made.apply(ResolvedAction(a.Partition(()), (), (HOSTS[:2], HOSTS[2:])), 1.0)  # type: ignore[arg-type]
     assert made.expected_dead("demo", "peers-1") == {"peers-3", "peers-4", "late-1"}
     assert made.may_seem_dead("peers-3", "peers-1", 100.0)
     assert not made.may_seem_dead("peers-2", "peers-1", 100.0)
-    made.apply(PlannedAct(a.Heal(), HOSTS), 100.0)
+    made.apply(ResolvedAction(a.Heal(), HOSTS), 100.0)
     assert made.expected_dead("demo", "peers-1") == {"late-1"}
     assert not made.may_seem_dead("peers-3", "peers-1", 100.1 + SETTLES)
 
 
 def test_hosts_that_a_new_partition_reconnects_may_think_each_other_dead_for_a_while() -> None:
     made = truth()
-    made.apply(PlannedAct(a.Partition(()), (), (HOSTS[:2], HOSTS[2:])), 1.0)  # type: ignore[arg-type]
+    made.apply(ResolvedAction(a.Partition(()), (), (HOSTS[:2], HOSTS[2:])), 1.0)  # type: ignore[arg-type]
     assert not made.may_seem_dead("peers-2", "peers-1", 1.1)
-    made.apply(PlannedAct(a.Partition(()), (), (HOSTS[:3], HOSTS[3:])), 20.0)  # type: ignore[arg-type]
+    made.apply(ResolvedAction(a.Partition(()), (), (HOSTS[:3], HOSTS[3:])), 20.0)  # type: ignore[arg-type]
     assert made.may_seem_dead("peers-3", "peers-1", 20.0 + SETTLES)
     assert not made.may_seem_dead("peers-3", "peers-1", 20.1 + SETTLES)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from scenarios.simulated.internet import MAPPING_TIMEOUT, Firewall, Internet, Nat, Site
-from scenarios.simulated.wireguard_over_tcp import TcpLines
+from scenarios.simulated.wireguard_over_tcp import TcpTunnelTable
 from smeg.documents.endpoints import Endpoint
 
 PORT = 51820
@@ -34,7 +34,7 @@ class Street:
             if site.nat is not None:
                 site.nat.inside[site.addresses[0]] = site
         by_name = {site.name: site for site in sites}
-        self.net = Internet(lambda: self.clock.now, lambda one, other: True, by_name, TcpLines())
+        self.net = Internet(lambda: self.clock.now, lambda one, other: True, by_name, TcpTunnelTable())
 
     def send(self, name: str, to: Endpoint) -> tuple[str, Endpoint] | None:
         """The host that gets the packet, and the endpoint from which it comes. None if it does not arrive."""

@@ -8,7 +8,7 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.virtual import VirtualRuntime
 from actors.runtimes.wiring import ActorRegistry
-from scenarios.real.limits import Abilities, limits
+from scenarios.real.limits import KernelFeatures, limits
 from scenarios.script.reading import parse
 from scenarios.simulated import costs
 from scenarios.simulated.network import BEAT
@@ -137,6 +137,8 @@ def test_no_share_at_all_is_a_mistake():
 
 def test_real_daemons_cannot_be_given_a_share():
     text = "hosts: {peers: {count: rest, processor: 5 %}}\ntimeline: [{throttle: {hosts: peers, to: 1 %}}]\n"
-    able = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, doubles=True, translates=True)
+    able = KernelFeatures(
+        "kernel", can_drop=True, can_drop_randomly=True, netem=True, can_delay=True, can_duplicate=True, can_nat=True
+    )
     impossible = [limit.what for limit in limits(parse(text, "made.yaml"), able) if limit.fatal]
     assert impossible == ["hosts.peers: processor", "throttle"]

@@ -19,15 +19,15 @@ from hypothesis import strategies as st
 from scenarios.planned_runs import Run
 from scenarios.real import pinger
 from scenarios.real.clock_skew import SITECUSTOMIZE
-from scenarios.real.control_client import SILENT, Answer, Console
+from scenarios.real.control_client import NO_REPLY, ControlClient, Reply
 from scenarios.real.hosts import Host, World
-from scenarios.real.limits import Abilities, find_out, limits
+from scenarios.real.limits import KernelFeatures, limits, probe_kernel
 from scenarios.real.reactor import Reactor
-from scenarios.real.testbed import RealStage
+from scenarios.real.testbed import RealTestbed
 from scenarios.real.underlay import Link, Links, Underlay
 from scenarios.run import main, play
-from scenarios.runner.exit_status import BEYOND, INTERRUPTED
-from scenarios.runner.results import Play
+from scenarios.runner.exit_status import INTERRUPTED, UNSUPPORTED
+from scenarios.runner.results import RunResult
 from scenarios.script.actions import VERBS
 from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
@@ -38,8 +38,18 @@ from tests.scenarios.playing import failed
 from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, documented_examples
 
 ROOT = Path(__file__).parents[2]
-ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, doubles=True, translates=True)
-NOTHING = Abilities("userspace", drops=False, loses=False, netem=False, slows=False, doubles=False, translates=False)
+ALL = KernelFeatures(
+    "kernel", can_drop=True, can_drop_randomly=True, netem=True, can_delay=True, can_duplicate=True, can_nat=True
+)
+NOTHING = KernelFeatures(
+    "userspace",
+    can_drop=False,
+    can_drop_randomly=False,
+    netem=False,
+    can_delay=False,
+    can_duplicate=False,
+    can_nat=False,
+)
 ONLY_SIMULATED = (
     "a-day-of-jobs", "clocks-disagree", "far-away", "jobs-beside-release-3", "mixed-versions", "return-after-a-week",
     "return-too-late", "slow-bridges", "crowded-peer", "crowded-peers", "late-leader", "always-late",
@@ -52,13 +62,13 @@ BUSY = 3.0
 
 
 @pytest.fixture(scope="module")
-def able() -> Abilities:
+def able() -> KernelFeatures:
     with make_world() as world:
         world.wireguard()
-    return find_out()
+    return probe_kernel()
 
 
-def really_played(script: Script, nodes: int, able: Abilities) -> Play:
+def really_played(script: Script, nodes: int, able: KernelFeatures) -> RunResult:
     missing = [limit for limit in limits(script, able) if limit.fatal]
     if missing:
         pytest.skip(f"{missing[0].what}: {missing[0].why}")
@@ -72,7 +82,7 @@ def really_played(script: Script, nodes: int, able: Abilities) -> Play:
 
 @pytest.mark.long
 @pytest.mark.alone
-def test_real_daemons_join_leave_die_and_come_back_as_the_script_says(able: Abilities) -> None:
+def test_real_daemons_join_leave_die_and_come_back_as_the_script_says(able: KernelFeatures) -> None:
     script = parse("""
 hosts:
   peers: {count: rest}
@@ -107,7 +117,7 @@ lasts: 1 s
 
 
 @pytest.mark.long
-def test_a_run_that_is_interrupted_leaves_nothing(able: Abilities, tmp_path: Path) -> None:
+def test_a_run_that_is_interrupted_leaves_nothing(able: KernelFeatures, tmp_path: Path) -> None:
     script = tmp_path / "long.yaml"
     script.write_text("hosts: {peers: {count: rest}}\ntimeline: [{at: 100 s, power-off: peers-1}]\n")
     argv = [sys.executable, "-m", "scenarios.run", "run", str(script), "--world", "real", "--nodes", "2"]
@@ -144,12 +154,12 @@ def rtts(host: Host, to: Host, count: int = 5) -> list[float]:
 
 @pytest.mark.long
 @pytest.mark.alone
-def test_links_are_cut_slowed_and_lossy_as_they_are_set(able: Abilities) -> None:
-    if not (able.drops and able.loses and able.slows and able.doubles):
+def test_links_are_cut_slowed_and_lossy_as_they_are_set(able: KernelFeatures) -> None:
+    if not (able.can_drop and able.can_drop_randomly and able.can_delay and able.can_duplicate):
         pytest.skip(f"not all of it can be done here: {able}")
     with World() as world:
         one, two, three = (world.host(name) for name in ("one", "two", "three"))
-        underlay = Underlay(world, [one, two, three], able.netem, slows=True)
+        underlay = Underlay(world, [one, two, three], able.netem, can_delay=True)
         links = underlay.links
 
         def apply(**changes: object) -> None:
@@ -192,9 +202,9 @@ def test_missing_abilities_of_the_machine_are_reported_and_nothing_is_started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("scenarios.run.find_out", lambda: NOTHING)
-    monkeypatch.setattr(RealStage, "set_up", lambda self, observer: pytest.fail("it was started"))
+    monkeypatch.setattr(RealTestbed, "set_up", lambda self, observer: pytest.fail("it was started"))
     done = CliRunner().invoke(main, ["run", "bad-weather", "--world", "real"])
-    assert done.exit_code == BEYOND
+    assert done.exit_code == UNSUPPORTED
     assert "bad-weather.yaml:7: not in the real world: reorder (this kernel has no netem" in done.stderr
     assert "duplicate" in done.stderr
     assert "loss" in done.stderr
@@ -306,11 +316,11 @@ assert monotonic() - 1 < time.monotonic_ns() / 1e9 < monotonic() + 1
 
 
 def test_each_request_to_a_daemon_that_does_not_answer_times_out(tmp_path: Path) -> None:
-    reactor, answers = Reactor(), list[Answer]()
-    console = Console(reactor, tmp_path / "nobody.sock", 0.05)
+    reactor, answers = Reactor(), list[Reply]()
+    console = ControlClient(reactor, tmp_path / "nobody.sock", 0.05)
     console.ask(answers.append, "status")
     console.ask(answers.append, "members", mesh="demo")
     assert reactor.run(20, lambda: len(answers) == 2)
-    assert [one.code for one in answers if isinstance(one, Problem)] == [SILENT, SILENT]
+    assert [one.code for one in answers if isinstance(one, Problem)] == [NO_REPLY, NO_REPLY]
     assert not console.busy
     reactor.close()

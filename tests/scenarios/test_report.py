@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from scenarios.planned_runs import Run
 from scenarios.reports import report
 from scenarios.reports.liveness_raster import ALIVE, COLUMNS, KNOWN, OUTSIDE, SHADES, UNKNOWN, WRONG, raster
-from scenarios.reports.markup import picture
+from scenarios.reports.markup import png_data_url
 from scenarios.reports.run import RunData
 from scenarios.run import play
 from scenarios.script.reading import parse
@@ -181,7 +181,7 @@ timeline: [{at: 1 s, pause: {hosts: peers-2, lasts: 5 s}}, {at: 20 s, pause: {ho
 
 
 def test_a_long_run_has_fewer_samples_with_the_same_sums(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("scenarios.runner.time_series.MOST_SAMPLES", 4)
+    monkeypatch.setattr("scenarios.runner.time_series.MAX_SAMPLES", 4)
     done = run_data("hosts: {peers: {count: 3}}\nlasts: 16 s\n", 3).play
     assert [sample.at for sample in done.series.samples] == [0.0, 8.0, 16.0]
     assert sum(sample.volume for sample in done.series.samples) == sum(volume for _, volume in done.sent.values())
@@ -192,7 +192,7 @@ ROWS = st.integers(1, 40).flatmap(lambda wide: st.lists(st.binary(min_size=wide,
 
 @given(ROWS)
 def test_a_picture_holds_its_rows(rows: list[bytes]) -> None:
-    image = b64decode(picture(rows, [(value, value, value, 255) for value in range(256)]).partition(",")[2])
+    image = b64decode(png_data_url(rows, [(value, value, value, 255) for value in range(256)]).partition(",")[2])
     assert unpack(">II", image[16:24]) == (len(rows[0]), len(rows))
     at = image.index(b"IDAT")
     length = unpack(">I", image[at - 4 : at])[0]

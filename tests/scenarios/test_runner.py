@@ -14,9 +14,9 @@ from types import SimpleNamespace
 import orjson
 import pytest
 
-from scenarios.real.limits import Abilities
-from scenarios.real.testbed import RealStage
-from scenarios.runner.exit_status import BEYOND, FAILED, HELD, IMPOSSIBLE, INTERRUPTED
+from scenarios.real.limits import KernelFeatures
+from scenarios.real.testbed import RealTestbed
+from scenarios.runner.exit_status import FAILED, INTERRUPTED, INVALID, PASSED, UNSUPPORTED
 from scenarios.script.reading import parse
 from tests.released.kept import RELEASES, newest_first
 from tests.scenarios.playing import break_heartbeat_actor, scenario
@@ -27,7 +27,9 @@ ROOT = Path(__file__).parents[2]
 HOLDS = "hosts: {peers: {count: 4}}\ntimeline: [{kill: leader}]\nexpect: {at-end: [one-leader]}\nlasts: 9 s\n"
 FAILS = HOLDS.replace("one-leader", "{bounded: {queue: 0}}")
 BEYOND_THIS = HOLDS.replace("count: 4", "count: 4, families: ipv4") + "meshes: {one: [peers], two: [peers]}\n"
-ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, doubles=True, translates=True)
+ALL = KernelFeatures(
+    "kernel", can_drop=True, can_drop_randomly=True, netem=True, can_delay=True, can_duplicate=True, can_nat=True
+)
 
 
 def file(folder: Path, name: str, text: str) -> Path:
@@ -43,11 +45,11 @@ def file(folder: Path, name: str, text: str) -> Path:
 @pytest.mark.parametrize(
     ("texts", "status", "tally"),
     [
-        ([HOLDS, BEYOND_THIS], BEYOND, "1 held, 0 failed, 1 not played"),
+        ([HOLDS, BEYOND_THIS], UNSUPPORTED, "1 held, 0 failed, 1 not played"),
         ([FAILS, BEYOND_THIS], FAILED, "0 held, 1 failed, 1 not played"),
         ([BEYOND_THIS, FAILS], FAILED, "0 held, 1 failed, 1 not played"),
         ([HOLDS, FAILS], FAILED, "1 held, 1 failed"),
-        ([HOLDS, HOLDS], HELD, "2 held, 0 failed"),
+        ([HOLDS, HOLDS], PASSED, "2 held, 0 failed"),
     ],
 )
 def test_a_failed_check_decides_the_exit_status_before_a_script_that_cannot_be_played(
@@ -70,7 +72,7 @@ def test_a_failed_check_decides_the_exit_status_before_a_script_that_cannot_be_p
 def test_mistakes_in_all_scripts_are_reported_before_one_is_played(tmp_path: Path, text: str, what: str) -> None:
     right, wrong = file(tmp_path, "right.yaml", FAILS), file(tmp_path, "wrong.yaml", text)
     done = scenario("run", right, wrong, tmp_path / "missing.yaml")
-    assert done.exit_code == IMPOSSIBLE
+    assert done.exit_code == INVALID
     assert what in done.stderr
     assert "missing.yaml" in done.stderr
     assert done.stdout == ""
@@ -79,10 +81,10 @@ def test_mistakes_in_all_scripts_are_reported_before_one_is_played(tmp_path: Pat
 def test_two_scripts_that_would_leave_one_record_are_refused_before_they_are_played(tmp_path: Path) -> None:
     files = [file(tmp_path / folder, "made.yaml", HOLDS) for folder in ("one", "other")]
     done = scenario("run", *files, "--report", tmp_path / "out")
-    assert done.exit_code == IMPOSSIBLE
+    assert done.exit_code == INVALID
     assert f"{files[0]} and {files[1]} would both write {tmp_path}/out/made-simulated-4-1.json" in done.stderr
     assert done.stdout == ""
-    assert scenario("run", "--quiet", *files).exit_code == HELD, "without records they are in nobody's way"
+    assert scenario("run", "--quiet", *files).exit_code == PASSED, "without records they are in nobody's way"
 
 
 # Files that cannot be read or written.
@@ -92,17 +94,17 @@ def test_a_name_that_no_file_can_have_and_a_folder_that_is_none_are_mistakes(tmp
     path = file(tmp_path, "made.yaml", HOLDS)
     for name in ("x" * 300, path / "inside.yaml"):
         refused = scenario("run", name)
-        assert refused.exit_code == IMPOSSIBLE
+        assert refused.exit_code == INVALID
         assert "cannot read" in refused.stderr
     refused = scenario("run", path, "--report", path / "out")
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "cannot write" in refused.stderr
     assert refused.stdout == "", "it was not played"
 
 
 def test_a_name_too_long_for_a_record_is_found_before_the_run(tmp_path: Path) -> None:
     refused = scenario("run", file(tmp_path, f"{'x' * 245}.yaml", HOLDS), "--report", tmp_path / "out")
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert not (tmp_path / "out").exists(), "the folder for it is not left behind"
     assert "File name too long" in refused.stderr
     assert refused.stdout == ""
@@ -110,7 +112,7 @@ def test_a_name_too_long_for_a_record_is_found_before_the_run(tmp_path: Path) ->
 
 def test_a_full_disk_leaves_earlier_reports_unchanged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path, out = file(tmp_path, "made.yaml", HOLDS), tmp_path / "out"
-    assert scenario("run", path, "--quiet", "--report", out).exit_code == HELD
+    assert scenario("run", path, "--quiet", "--report", out).exit_code == PASSED
     before = {one: one.read_bytes() for one in out.iterdir()}
     whole = Path.write_bytes
 
@@ -120,7 +122,7 @@ def test_a_full_disk_leaves_earlier_reports_unchanged(tmp_path: Path, monkeypatc
 
     monkeypatch.setattr(Path, "write_bytes", half)
     refused = scenario("run", path, "--quiet", "--patience", "2", "--report", out)
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "No space left" in refused.stderr
     assert {one: one.read_bytes() for one in out.iterdir()} == before
 
@@ -129,7 +131,7 @@ def test_a_full_disk_leaves_earlier_reports_unchanged(tmp_path: Path, monkeypatc
 def test_a_folder_that_may_not_be_read_is_a_mistake(tmp_path: Path) -> None:
     closed = tmp_path / "closed"
     closed.mkdir(mode=0)
-    assert scenario("run", closed / "made.yaml").exit_code == IMPOSSIBLE
+    assert scenario("run", closed / "made.yaml").exit_code == INVALID
 
 
 @pytest.mark.parametrize(
@@ -137,18 +139,18 @@ def test_a_folder_that_may_not_be_read_is_a_mistake(tmp_path: Path) -> None:
 )
 def test_nan_is_refused_as_a_number(arguments: tuple[str, ...]) -> None:
     refused = scenario(*arguments, "nan")
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "nan is not a number" in refused.stderr
 
 
 def test_a_seed_is_no_larger_than_a_record_can_hold(tmp_path: Path) -> None:
     path = file(tmp_path, "made.yaml", HOLDS)
-    assert scenario("run", path, "--seed", str(2**63)).exit_code == IMPOSSIBLE
+    assert scenario("run", path, "--seed", str(2**63)).exit_code == INVALID
     assert "the last of 2" in scenario("run", path, "--seed", str(2**63 - 1), "--seeds", "2").stderr
     kept = scenario("run", path, "--seed", str(2**63 - 2), "--report", tmp_path, "--seeds", "2", "--quiet")
-    assert kept.exit_code == HELD, kept.output
+    assert kept.exit_code == PASSED, kept.output
     for record in tmp_path.glob("*.json"):
-        assert scenario("replay", record, "--quiet").exit_code == HELD
+        assert scenario("replay", record, "--quiet").exit_code == PASSED
 
 
 def test_a_file_whose_name_is_no_utf_8_leaves_a_record(tmp_path: Path) -> None:
@@ -169,10 +171,10 @@ def test_patience_is_part_of_the_record(tmp_path: Path) -> None:
     text = HOLDS.replace("expect:", "expect: {eventually: [{known-by-all: , within: %s}]}\n#")
     path = file(tmp_path, "made.yaml", text % "500 ms")
     patient = ("--quiet", "--patience", "20", "--report", tmp_path / "out")
-    assert scenario("run", path, *patient).exit_code == HELD
+    assert scenario("run", path, *patient).exit_code == PASSED
     (record,) = (tmp_path / "out").glob("*.json")
     same = scenario("replay", record, "--quiet")
-    assert same.exit_code == HELD, same.output
+    assert same.exit_code == PASSED, same.output
     assert "it is the same run, byte for byte\n" in same.stdout
     path.write_text(text % "1 ms")
     failed = scenario("run", path, *patient)
@@ -182,11 +184,11 @@ def test_patience_is_part_of_the_record(tmp_path: Path) -> None:
 
 def test_a_replay_leaves_the_record_that_it_is_compared_with_alone(tmp_path: Path) -> None:
     path = file(tmp_path, "made.yaml", HOLDS)
-    assert scenario("run", path, "--report", tmp_path, "--quiet").exit_code == HELD
+    assert scenario("run", path, "--report", tmp_path, "--quiet").exit_code == PASSED
     (record,) = tmp_path.glob("*.json")
     altered = record.read_bytes().replace(b'"seconds":', b'"was":1,"seconds":')
     record.write_bytes(altered)
-    assert scenario("replay", record, "--report", tmp_path, "--quiet").exit_code == HELD
+    assert scenario("replay", record, "--report", tmp_path, "--quiet").exit_code == PASSED
     assert record.read_bytes() == altered
     assert (tmp_path / f"{record.stem}-again.html").exists()
     again = scenario("run", path, "--report", tmp_path, "--quiet")
@@ -196,7 +198,7 @@ def test_a_replay_leaves_the_record_that_it_is_compared_with_alone(tmp_path: Pat
 
 def test_a_run_that_is_judged_otherwise_is_not_called_the_same(tmp_path: Path) -> None:
     path = file(tmp_path, "made.yaml", HOLDS)
-    assert scenario("run", path, "--report", tmp_path, "--quiet").exit_code == HELD
+    assert scenario("run", path, "--report", tmp_path, "--quiet").exit_code == PASSED
     (record,) = tmp_path.glob("*.json")
     fields = orjson.loads(record.read_bytes())
     fields["verdicts"][0]["held"] = False
@@ -211,7 +213,7 @@ def test_the_record_of_an_older_release_is_compared_by_its_verdicts(release: int
     fields, record = deepcopy(RELEASES[release]["run"]), tmp_path / "run.json"
     record.write_bytes(orjson.dumps(fields))
     same = scenario("replay", record, "--quiet")
-    assert same.exit_code == HELD, same.output
+    assert same.exit_code == PASSED, same.output
     assert f"it has the same verdicts; the record is from version {fields['version']}" in same.stdout
     fields["verdicts"][0]["held"] = False
     record.write_bytes(orjson.dumps(fields))
@@ -222,11 +224,11 @@ def test_the_record_of_an_older_release_is_compared_by_its_verdicts(release: int
 
 @pytest.mark.parametrize(("key", "value"), [("world", "nowhere"), ("nodes", 1), ("nodes", 10**6), ("patience", 0)])
 def test_a_record_with_impossible_values_is_refused(tmp_path: Path, key: str, value: object) -> None:
-    assert scenario("run", file(tmp_path, "a.yaml", HOLDS), "--report", tmp_path, "--quiet").exit_code == HELD
+    assert scenario("run", file(tmp_path, "a.yaml", HOLDS), "--report", tmp_path, "--quiet").exit_code == PASSED
     (record,) = tmp_path.glob("*.json")
     record.write_bytes(orjson.dumps({**orjson.loads(record.read_bytes()), key: value}))
     refused = scenario("replay", record)
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "is not the record of a run" in refused.stderr
 
 
@@ -238,7 +240,7 @@ def test_a_run_in_which_an_actor_fails_leaves_a_record_that_replays(
     assert scenario("run", path, "--quiet", "--report", tmp_path).exit_code == FAILED
     (record,) = tmp_path.glob("*.json")
     assert "goes on to its end" in record.with_suffix(".html").read_text()
-    assert scenario("replay", record, "--quiet").exit_code == HELD
+    assert scenario("replay", record, "--quiet").exit_code == PASSED
     monkeypatch.undo()
     mended = scenario("replay", record, "--quiet")
     assert mended.exit_code == FAILED
@@ -267,7 +269,7 @@ def test_a_world_is_closed_though_its_logs_cannot_be_left(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     taken = file(tmp_path, "taken", "")
-    stage = RealStage(parse("hosts: {peers: {count: rest}}\n", "made.yaml"), 2, 1.0, ALL, taken / "logs")
+    stage = RealTestbed(parse("hosts: {peers: {count: rest}}\n", "made.yaml"), 2, 1.0, ALL, taken / "logs")
     ended: list[str] = []
     monkeypatch.setattr(stage, "_world", SimpleNamespace(close=lambda: ended.append("the world")))
     monkeypatch.setitem(stage.hosts, "peers-1", SimpleNamespace(log=lambda: "its log"))

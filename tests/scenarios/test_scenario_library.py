@@ -16,7 +16,7 @@ from scenarios.script.actions import VERBS
 from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.searching.attempt import Outcome, attempt
-from scenarios.searching.shrinking import Shrinker, Shrunk
+from scenarios.searching.shrinking import Shrinker, ShrinkResult
 from scenarios.simulated.simulated_host import SimulatedHost
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
@@ -52,7 +52,7 @@ def test_there_are_twenty_and_they_use_nearly_all_verbs() -> None:
 # Bugs that are put in on purpose. The library finds each of them, and the run is shrunk to a few hosts.
 
 
-def shrunk(name: str, nodes: int, check: str) -> Shrunk:
+def shrunk(name: str, nodes: int, check: str) -> ShrinkResult:
     """The smallest run that fails this check. It is shrunk from the first seed with which the scenario fails it."""
     path = next(path for path in library() if path.stem == name)
     script, _ = read(path)

@@ -12,13 +12,13 @@ from pathlib import Path
 import orjson
 import pytest
 
-from scenarios.runner.exit_status import BEYOND, FAILED, HELD, IMPOSSIBLE
-from scenarios.runner.scenario_runner import Director
+from scenarios.runner.exit_status import FAILED, INVALID, PASSED, UNSUPPORTED
+from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
 from scenarios.script.reading import parse
 from scenarios.simulated.gossip import UNKNOWN_WORD
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from tests.scenarios.playing import HOSTS, break_heartbeat_actor, failed, played, scenario, verdict
 
 ROOT = Path(__file__).parents[2]
@@ -219,10 +219,10 @@ expect:
 def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> None:
     hosts = "hosts: {peers: {count: 4}, upgraded: {count: 3, speaks: later}}\n"
     script = made("timeline: [{at: 20 s, restart: peers-2}]\nexpect: {at-end: [converged, one-leader]}\n", hosts)
-    stage = SimulatedStage(script, 7, 1)
+    stage = SimulatedTestbed(script, 7, 1)
     payloads: list[bytes] = []
     stage.world.network.recorder = lambda source, target, payload: payloads.append(payload)
-    done = Director(script, stage, 7, 1).play()
+    done = ScenarioRunner(script, stage, 7, 1).play()
     assert done.held
     assert UNKNOWN_WORD in payloads
     store = stage.store("peers-2", "demo")
@@ -234,9 +234,9 @@ def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> Non
 def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
     script = made("timeline: [{at: 2 s, roam: peers-2}, {wait: 32 s, restart: peers-3}]\n"
                   "expect: {eventually: [{converged: , within: 10 s}], always: [no-live-node-pruned]}\n")  # fmt: skip
-    stage = SimulatedStage(script, 7, 1)
+    stage = SimulatedTestbed(script, 7, 1)
     moved, before = stage.hosts["peers-2"], stage.hosts["peers-2"].address
-    assert Director(script, stage, 7, 1).play().held
+    assert ScenarioRunner(script, stage, 7, 1).play().held
     assert moved.address != before
     for name in stage.hosts:
         members = stage.hosts[name].mesh_views[stage.ids["demo"]].members
@@ -278,7 +278,7 @@ def file(tmp_path: Path) -> Path:
 
 def test_a_run_says_by_its_status_whether_all_held(file: Path) -> None:
     held = scenario("run", str(file), "--nodes", "6")
-    assert held.exit_code == HELD, held.output
+    assert held.exit_code == PASSED, held.output
     assert "holds line 3: eventually: known-by-all" in held.stdout
     assert "power-off peers-" in held.stderr
     file.write_text(file.read_text().replace("5 s", "1 s"))
@@ -290,16 +290,16 @@ def test_a_run_says_by_its_status_whether_all_held(file: Path) -> None:
 
 def test_a_script_that_cannot_be_played_is_refused_before_the_run(file: Path) -> None:
     real = scenario("run", str(file), "--world", "real", "--nodes", "65")
-    assert real.exit_code == IMPOSSIBLE
+    assert real.exit_code == INVALID
     assert "hint: at most --nodes 64" in real.stderr
-    assert scenario("run", str(file), "--nodes", "2").exit_code == IMPOSSIBLE
+    assert scenario("run", str(file), "--nodes", "2").exit_code == INVALID
     file.write_text("hosts:\n  peers: {count: rest, families: ipv4}\nmeshes: {one: peers, two: peers}\n")
     one = scenario("run", str(file))
-    assert one.exit_code == BEYOND
+    assert one.exit_code == UNSUPPORTED
     assert f"{file}:2: not in the simulated world: hosts.peers: special networks and several meshes" in one.stderr
     file.write_text(HOSTS + "expect: {at-end: [bounded]}\n")
     blind = scenario("run", str(file), "--nodes", "6")
-    assert blind.exit_code == HELD
+    assert blind.exit_code == PASSED
     assert "not in the simulated world: bounded: memory" in blind.stderr
 
 
@@ -313,12 +313,12 @@ def test_a_verdict_names_the_checks_that_this_world_cannot_make(file: Path) -> N
 def test_a_number_of_hosts_that_a_script_cannot_have_is_refused_with_its_line(file: Path) -> None:
     file.write_text("hosts: {peers: {count: 3}}\ntimeline: [{kill: leader}]\n")
     refused = scenario("run", str(file), "--nodes", "1000")
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert f"error: {file}:1: hosts: their counts add up to 3, not 1000\nhint: --nodes 3" in refused.stderr
     assert "3 hosts" in scenario("run", str(file)).stdout
     file.write_text("hosts: {peers: {count: rest}}\ntimeline: [{kill: peers-99}]\n")
     checked = scenario("check", str(file))
-    assert checked.exit_code == IMPOSSIBLE
+    assert checked.exit_code == INVALID
     assert f"error: {file}:2: there is no peers-99 among 50 peers of 50 hosts" in checked.stderr
 
 
@@ -335,10 +335,10 @@ def test_an_actor_that_fails_is_a_failure_of_the_run(file: Path, monkeypatch: py
 @pytest.mark.slow
 def test_check_and_list() -> None:
     right = scenario("check", *(str(path) for path in LIBRARY.glob("*.yaml")))
-    assert right.exit_code == HELD, right.output
-    assert scenario("check", "leader-dies").exit_code == HELD
+    assert right.exit_code == PASSED, right.output
+    assert scenario("check", "leader-dies").exit_code == PASSED
     wrong = scenario("check", "leader-dies", str(ROOT / "setup.cfg"))
-    assert wrong.exit_code == IMPOSSIBLE
+    assert wrong.exit_code == INVALID
     listed = scenario("list")
     assert len(listed.stdout.splitlines()) >= 20
     assert "leader-dies " in listed.stdout
@@ -350,7 +350,7 @@ def test_equal_seeds_give_equal_runs_in_two_processes(tmp_path: Path) -> None:
     arguments = ["run", "peer-of-a-client-dies", "--nodes", "6", "--quiet", "--report"]
     other = [sys.executable, "-m", "scenarios.run", *arguments, tmp_path / "other"]
     subprocess.run(other, cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": "4242"}, check=True, timeout=110)
-    assert scenario(*arguments, tmp_path / "own").exit_code == HELD
+    assert scenario(*arguments, tmp_path / "own").exit_code == PASSED
     for kind in ("json", "html"):
         one, two = (next((tmp_path / folder).glob(f"*.{kind}")).read_bytes() for folder in ("own", "other"))
         assert one == two
@@ -363,11 +363,11 @@ def test_another_seed_gives_another_run(file: Path) -> None:
 
 @pytest.mark.slow
 def test_a_record_replays_and_one_that_was_altered_does_not(tmp_path: Path, file: Path) -> None:
-    assert scenario("run", str(file), "--nodes", "6", "--report", str(tmp_path / "out")).exit_code == HELD
+    assert scenario("run", str(file), "--nodes", "6", "--report", str(tmp_path / "out")).exit_code == PASSED
     (record,) = (tmp_path / "out").glob("*.json")
     file.unlink()
     same = scenario("replay", str(record), "--quiet")
-    assert same.exit_code == HELD, same.output
+    assert same.exit_code == PASSED, same.output
     assert "the same run, byte for byte" in same.stdout
     fields = orjson.loads(record.read_bytes())
     fields["marks"][4] = "0" * 16
@@ -382,5 +382,5 @@ def test_a_file_that_is_no_record_is_refused(tmp_path: Path, content: str) -> No
     path = tmp_path / "record.json"
     path.write_text(content)
     refused = scenario("replay", str(path))
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert str(path) in refused.stderr

@@ -18,7 +18,7 @@ from scenarios.script.model import Begins, Group, Script, When
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import parse, read
 from scenarios.script.selectors import Everyone, Leader, Named, Of, Part, Rest
-from scenarios.script.tables import TOP, specs
+from scenarios.script.tables import TOP_LEVEL_KEYS, specs
 from smeg.errors import LocalError
 from tests.helpers.builders import QUICK
 from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, PAGE, RIGHT, documented_examples
@@ -121,7 +121,7 @@ def test_memory_is_a_size() -> None:
 
 # Arbitrary input.
 
-WORDS = [*TOP, *VERBS, *CHECKS, "at", "after", "wait", "as", "within", "always", "eventually", "at-end", "everyone",
+WORDS = [*TOP_LEVEL_KEYS, *VERBS, *CHECKS, "at", "after", "wait", "as", "within", "always", "eventually", "at-end", "everyone",
          "leader", "next 3", "30 %", "3 of peers", "peer of peers-1", "bridge between a and b", "rest", "peers", "5 s",
          "of kill", "", "0", "1e9", "-1", "yes", *(spec.key for spec in specs(Group)),
          *(spec.key for kind in (*VERBS.values(), *CHECKS.values()) for spec in specs(kind))]  # fmt: skip
@@ -155,7 +155,7 @@ def test_any_text_gives_a_script_or_clear_mistakes(text: str) -> None:
 
 
 @QUICK
-@given(st.dictionaries(st.sampled_from([*TOP]), trees))
+@given(st.dictionaries(st.sampled_from([*TOP_LEVEL_KEYS]), trees))
 def test_any_yaml_gives_a_script_or_clear_mistakes(tree: dict[str, Any]) -> None:
     is_read_or_refused(yaml.safe_dump(tree, allow_unicode=True))
     is_read_or_refused(yaml.safe_dump({"hosts": {"peers": {"count": 3}}, **tree}))

@@ -10,14 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.runner.exit_status import BEYOND, FAILED, HELD, IMPOSSIBLE
+from scenarios.runner.exit_status import FAILED, INVALID, PASSED, UNSUPPORTED
 from scenarios.runner.run_record import Run
 from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from scenarios.script.writing import write
 from scenarios.searching.attempt import Outcome, attempt
-from scenarios.searching.reductions import undoes_as_much, without_events, without_group, without_mesh
-from scenarios.searching.shrinking import Shrinker, Shrunk, header_comment
+from scenarios.searching.reductions import leaves_no_new_fault, without_events, without_group, without_mesh
+from scenarios.searching.shrinking import Shrinker, ShrinkResult, header_comment
 from tests.helpers.builders import QUICK
 from tests.scenarios.playing import scenario
 from tests.scenarios.scripts import drawn_scripts
@@ -52,7 +52,7 @@ def failing(when: Callable[[Script, int], bool], check: str = "no-live-node-prun
     return play
 
 
-def shrunk(play: Callable[..., Outcome], script: Script = SCRIPT, tries: int = 500) -> Shrunk:
+def shrunk(play: Callable[..., Outcome], script: Script = SCRIPT, tries: int = 500) -> ShrinkResult:
     run = Run(script, 50, 3, "simulated")
     return Shrinker(run, play(run), play, tries).shrink()
 
@@ -214,8 +214,8 @@ def test_the_end_of_a_fault_stays_as_long_as_the_fault_does(fault: str, end: str
     alone, neither = without_events(script, {1}), without_events(script, {0, 1})
     assert alone is not None
     assert neither is not None
-    assert undoes_as_much(script, alone) == ("lasts" in fault)
-    assert undoes_as_much(script, neither)
+    assert leaves_no_new_fault(script, alone) == ("lasts" in fault)
+    assert leaves_no_new_fault(script, neither)
 
 
 @pytest.mark.parametrize(
@@ -231,7 +231,7 @@ def test_an_event_that_ends_no_fault_can_be_removed(fault: str, end: str) -> Non
     script = parse(UNDONE % (fault, end), "made.yaml")
     alone = without_events(script, {1})
     assert alone is not None
-    assert undoes_as_much(script, alone)
+    assert leaves_no_new_fault(script, alone)
 
 
 def test_events_after_a_removed_one_keep_their_times() -> None:
@@ -261,7 +261,7 @@ expect: {eventually: [{known-by-all: power-off, within: 1 s, after: power-off}],
 def test_a_script_or_a_record_becomes_a_small_script_that_fails_by_itself(tmp_path: Path, file: Path) -> None:
     small, again = tmp_path / "small.yaml", tmp_path / "again.yaml"
     done = scenario("shrink", str(file), "--nodes", "8", "--tries", "40", "--out", str(small))
-    assert done.exit_code == HELD, done.output
+    assert done.exit_code == PASSED, done.output
     assert f"{small}: 2 hosts, 1 events, seed" in done.stdout
     assert "Shrunk from 8 hosts, 3 events, seed 1" in small.read_text()
     _, text = read(small)
@@ -269,14 +269,14 @@ def test_a_script_or_a_record_becomes_a_small_script_that_fails_by_itself(tmp_pa
     assert scenario("run", str(small), "--seed", seed, "--quiet").exit_code == FAILED
     assert scenario("run", str(file), "--nodes", "8", "--report", str(tmp_path), "--quiet").exit_code == FAILED
     (record,) = tmp_path.glob("made-*.json")
-    assert scenario("shrink", str(record), "--tries", "5", "--out", str(again)).exit_code == HELD
+    assert scenario("shrink", str(record), "--tries", "5", "--out", str(again)).exit_code == PASSED
     assert len(read(again)[0].timeline) < 3
 
 
 def test_a_smaller_script_does_not_take_the_place_of_the_one_that_is_shrunk(tmp_path: Path, file: Path) -> None:
     before = file.read_text()
     refused = scenario("shrink", str(file), "--nodes", "8", "--out", str(tmp_path / "." / "made.yaml"))
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "made.yaml is the script itself" in refused.stderr
     assert file.read_text() == before
 
@@ -284,19 +284,19 @@ def test_a_smaller_script_does_not_take_the_place_of_the_one_that_is_shrunk(tmp_
 def test_an_unwritable_output_or_an_unplayable_script_is_refused_before_the_search(tmp_path: Path, file: Path) -> None:
     (tmp_path / "none").touch()
     refused = scenario("shrink", str(file), "--nodes", "12", "--out", str(tmp_path / "none" / "small.yaml"))
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "cannot write" in refused.stderr
     assert "runs:" not in refused.stderr
     odd = file.read_text().replace("count: rest", "count: rest, families: ipv4")
     file.write_text(f"meshes: {{one: [peers, clients], two: peers}}\n{odd}")
     beyond = scenario("shrink", str(file), "--nodes", "12", "--out", str(tmp_path / "small.yaml"))
-    assert beyond.exit_code == BEYOND
+    assert beyond.exit_code == UNSUPPORTED
     assert sorted(path.name for path in tmp_path.iterdir()) == ["made.yaml", "none"], "nothing is left of the try"
 
 
 def test_a_script_that_does_not_fail_is_not_shrunk(tmp_path: Path, file: Path) -> None:
     file.write_text("hosts: {peers: {count: 3}}\nexpect: {at-end: [one-leader]}\nlasts: 1 s\n")
     refused = scenario("shrink", str(file), "--seeds", "2", "--out", str(tmp_path / "small.yaml"))
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "everything holds with seed 2" in refused.stderr
     assert "hint: name a seed with which it fails" in refused.stderr

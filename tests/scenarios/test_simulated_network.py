@@ -8,7 +8,7 @@ from collections.abc import Iterable
 import pytest
 
 from actors.runtimes.virtual import VirtualRuntime
-from scenarios.simulated.network import HANDSHAKE, MEDIAN_LATENCY, OVERHEAD, STRAGGLE, Network, State, Station
+from scenarios.simulated.network import HANDSHAKE, MAX_REORDER_FACTOR, MEDIAN_LATENCY, OVERHEAD, Network, State, Station
 from smeg.documents.endpoints import Endpoint
 from smeg.messages import Channel
 
@@ -150,7 +150,7 @@ def test_stragglers_take_many_times_as_long() -> None:
     late = [at for at in b.at if at > 1.01 * MEDIAN_LATENCY]
     assert len(b.payloads) == MANY
     assert len(late) / MANY == pytest.approx(0.2, abs=0.03)
-    assert 0.9 * STRAGGLE * MEDIAN_LATENCY < max(late) <= (1 + STRAGGLE) * MEDIAN_LATENCY
+    assert 0.9 * MAX_REORDER_FACTOR * MEDIAN_LATENCY < max(late) <= (1 + MAX_REORDER_FACTOR) * MEDIAN_LATENCY
 
 
 # Partitions.

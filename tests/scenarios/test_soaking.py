@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from scenarios.real.hosts import children
-from scenarios.runner.exit_status import FAILED, HELD, IMPOSSIBLE
+from scenarios.runner.exit_status import FAILED, INVALID, PASSED
 from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import Outcome, attempt
-from scenarios.searching.soaking import MOST_KEPT, SoakState, load, save
+from scenarios.searching.soaking import MAX_KEPT, SoakState, load, save
 from smeg.errors import LocalError
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
 def test_a_soak_counts_its_scripts_and_continues_where_it_ended(tmp_path: Path) -> None:
     # This seed draws a short script with few hosts.
     first = scenario("soak", "--hours", "0.005", "--minutes", "1", "--seed", "46", "--keep", str(tmp_path))
-    assert first.exit_code == HELD, first.output
+    assert first.exit_code == PASSED, first.output
     assert "seeds 46 to " in first.stdout
     account = load(tmp_path, 1)
     assert account.first == 46
@@ -54,7 +54,7 @@ def test_its_processes_end_with_it_however_it_ends() -> None:
 def test_a_folder_that_cannot_be_written_is_found_before_anything_is_played(tmp_path: Path) -> None:
     (tmp_path / "taken").write_text("")
     refused = scenario("soak", "--minutes", "1", "--keep", str(tmp_path / "taken" / "kept"))
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "cannot write" in refused.stderr
     assert refused.stdout == ""
 
@@ -65,9 +65,9 @@ def test_an_account_adds_up() -> None:
     account.add(2, Outcome({"converged": "not"}, 1800.0, Counter({"kill": 1})))
     assert (account.hours, account.faults, account.scripts, account.following) == (1.0, 3, 2, 3)
     assert account.failed == {"2": {"converged": "not"}}
-    for seed in range(3, MOST_KEPT + 5):
+    for seed in range(3, MAX_KEPT + 5):
         account.add(seed, Outcome({"converged": "not"}))
-    assert (len(account.failed), account.unkept) == (MOST_KEPT, 3)
+    assert (len(account.failed), account.unkept) == (MAX_KEPT, 3)
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_an_account_adds_up() -> None:
 def test_a_file_that_is_no_account_is_refused(tmp_path: Path, content: str) -> None:
     (tmp_path / "soak.json").write_text(content)
     refused = scenario("soak", "--minutes", "0", "--keep", str(tmp_path))
-    assert refused.exit_code == IMPOSSIBLE
+    assert refused.exit_code == INVALID
     assert "not the report of a soak" in refused.stderr
     with pytest.raises(LocalError):
         load(tmp_path, 1)

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 
 import pytest
 
-from scenarios.runner.scenario_runner import Director
+from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.runner.testbed import DaemonView
 from scenarios.script.reading import parse
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.replacing import replace
 from tests.scenarios.playing import HOSTS, failed, played, verdict
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 # At the end.
 
 
-class TellsLate(SimulatedStage):
+class TellsLate(SimulatedTestbed):
     """From 10 s on, one host knows something new for `until` seconds. The timeline is over by then."""
 
     until = 0.0
@@ -37,7 +37,7 @@ def test_a_check_at_the_end_has_a_short_grace_period(until: float, held: bool) -
     )
     stage = TellsLate(script, 8, 1)
     stage.until = until
-    done = Director(script, stage, 8, 1).play()
+    done = ScenarioRunner(script, stage, 8, 1).play()
     assert verdict(done, "converged").held == held
 
 
@@ -227,12 +227,12 @@ expect: {at-end: [{same-address: [peers-2, peers-3]}, {same-address: everyone}]}
 
 
 def test_a_member_that_has_no_address_any_more_has_not_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    members = SimulatedStage.members
+    members = SimulatedTestbed.members
 
-    def forgotten(stage: SimulatedStage, host: str, mesh: str) -> Mapping[str, str]:
+    def forgotten(stage: SimulatedTestbed, host: str, mesh: str) -> Mapping[str, str]:
         return {} if host == "peers-3" and stage.now > 5.0 else members(stage, host, mesh)
 
-    monkeypatch.setattr(SimulatedStage, "members", forgotten)
+    monkeypatch.setattr(SimulatedTestbed, "members", forgotten)
     done = played("timeline: [{at: 2 s, restart: peers-2}]\nexpect: {at-end: [same-address]}\n")
     (words,) = failed(done)
     assert words.endswith("in demo and now has none")

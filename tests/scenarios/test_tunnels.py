@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from actors.wireguard_device import WireGuardDeviceActor
-from scenarios.runner.results import Play
+from scenarios.runner.results import RunResult
 from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import attempt
@@ -23,11 +23,11 @@ KEEPALIVE = 25.0
 """Seconds between the keepalives of a daemon, unless it is configured otherwise."""
 
 
-def played(text: str) -> Play:
+def played(text: str) -> RunResult:
     return played_on_stage(text, hosts=HOSTS)[0]
 
 
-def found_after(done: Play, check: str = "reachable") -> float:
+def found_after(done: RunResult, check: str = "reachable") -> float:
     """Seconds until the check held."""
     (verdict,) = (one for one in done.verdicts if one.about.startswith(f"eventually: {check}"))
     assert verdict.held, verdict.what

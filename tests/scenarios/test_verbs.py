@@ -8,11 +8,11 @@ import pytest
 
 from actors.runtimes.virtual import WALL_START, VirtualRuntime
 from scenarios.runner.mesh_commands import Invitations
-from scenarios.runner.results import Play
+from scenarios.runner.results import RunResult
 from scenarios.runner.traffic import Traffic
 from scenarios.script.reading import parse
 from scenarios.simulated.network import Link
-from scenarios.simulated.testbed import SimulatedStage
+from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.errors import LocalError
 from tests.scenarios.playing import failed, played_on_stage
 
@@ -21,7 +21,7 @@ NEW = "hosts: {peers: {count: rest}, new: {count: 2, begins: outside}}\n"
 PEERS = "hosts: {peers: {count: rest}}\n"
 
 
-def played(text: str, hosts: str = PEERS) -> tuple[Play, SimulatedStage]:
+def played(text: str, hosts: str = PEERS) -> tuple[RunResult, SimulatedTestbed]:
     return played_on_stage(text, hosts=hosts)
 
 
