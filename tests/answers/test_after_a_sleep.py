@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from tests.helpers.standing_mesh import StandingMesh
+from tests.helpers.established_mesh import EstablishedMesh
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("seconds", "peers", "clients"), [(120, 1, 1), (12, 1, 2)])
 def test_no_machine_has_a_problem_or_a_note_during_a_sleep_or_after_it(seconds, peers, clients) -> None:
-    world = StandingMesh(peers, clients)
+    world = EstablishedMesh(peers, clients)
     world.begin()
     laptop, said = world.hosts[-1], set()
     laptop.stall(seconds)

@@ -15,11 +15,11 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.model.routes.exit_choice import DNS_PORT
+from tests.daemons.emulated_internet import NOWHERE, WEB_4, WEB_6, make_internet, route_to_internet, serve
 from tests.daemons.host_resolvers import DNSMASQ, sh
 from tests.daemons.lans import plug
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
-from tests.daemons.played_internet import NOWHERE, WEB_4, WEB_6, make_internet, route_to_internet, serve
 from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
 
 pytestmark = pytest.mark.long

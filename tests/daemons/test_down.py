@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from scenarios.real.hosts import Host, World
+from tests.daemons.emulated_internet import WEB_4, WEB_6, make_internet, route_to_internet
 from tests.daemons.fresh import fresh
-from tests.daemons.played_internet import WEB_4, WEB_6, make_internet, route_to_internet
 from tests.daemons.typing_up import cli
 from tests.helpers.nodes import ask_daemon, make_world, wait_for
 

@@ -100,10 +100,10 @@ def test_an_exit_without_its_uplink_withdraws_the_default_route_and_offers_it_ag
     wait_for("the other exit is taken", lambda: set(network.exits().values()) == {left}, SOON)
     wait_for("all sites are reached", network.reaches_all, SOON)
 
-    mended_at = time.monotonic()
-    network.mend(lost)
+    repaired_at = time.monotonic()
+    network.repair(lost)
     wait_for_value("the exits", lambda: advertising(network), set(EXITS), RECOVERED_AFTER + SOON)
-    assert time.monotonic() - mended_at > RECOVERED_AFTER - PROBE_INTERVAL, "the uplink has to work for a while first"
+    assert time.monotonic() - repaired_at > RECOVERED_AFTER - PROBE_INTERVAL, "the uplink has to work for a while first"
     wait_for("packets go as before", lambda: network.exits() == before, SETTLES)
     wait_for("all sites are reached", network.reaches_all, SOON)
     wait_until_all_alive(list(meshes.nodes.values()), MESH)

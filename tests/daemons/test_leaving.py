@@ -10,7 +10,7 @@ from smeg.errors import LocalError
 from smeg.membership.core import Membership
 from smeg.replacing import replace
 from tests.daemons.simulated import HB, core, problems, world
-from tests.helpers.standing_mesh import StandingMesh
+from tests.helpers.established_mesh import EstablishedMesh
 
 
 def test_a_node_that_was_evicted_while_it_was_down_ends_its_mesh_when_it_hears_of_it() -> None:
@@ -74,7 +74,7 @@ def test_an_evicted_node_comes_back_with_each_new_token_although_its_clock_is_se
 
 @pytest.mark.slow
 def test_a_leave_is_known_although_all_neighbours_die_at_that_moment() -> None:
-    made = StandingMesh(24, heartbeat_interval=HB, repair_interval=2.0)
+    made = EstablishedMesh(24, heartbeat_interval=HB, repair_interval=2.0)
     made.start()
     made.run(3.0)
     leaver = made.hosts[5]

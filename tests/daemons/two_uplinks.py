@@ -97,7 +97,7 @@ class TwoUplinks:
         """Cut the uplink of an exit, and nothing else."""
         self._set(name, "down")
 
-    def mend(self, name: str) -> None:
+    def repair(self, name: str) -> None:
         self._set(name, "up")
 
     def _set(self, name: str, state: str) -> None:

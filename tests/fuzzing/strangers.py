@@ -19,7 +19,7 @@ from smeg.liveness.heartbeat import Beat
 from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
 from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered
 from smeg.paths.evidence.path_probes import PathProbes
-from tests.edges.routers import played_router as played
+from tests.edges.routers import emulated_router as emulated
 from tests.fuzzing.target import Target, choose, choosing
 from tests.local.worlds import quick_mesh
 from tests.relaying import packets as relaying
@@ -30,17 +30,17 @@ class Routers(Target):
 
     def __init__(self) -> None:
         self._patch = pytest.MonkeyPatch()
-        self._router = played.PlayedRouter(self._patch)
+        self._router = emulated.EmulatedRouter(self._patch)
         self._upnp = {
             "location": self._router.location.encode(),
-            "description": played.http(played.DESCRIPTION.encode()),
-            "action": played.http(played.soap(NewLeaseDuration=3600)),
-            "adding": played.http(played.soap(errorCode=725)),
+            "description": emulated.http(emulated.DESCRIPTION.encode()),
+            "action": emulated.http(emulated.soap(NewLeaseDuration=3600)),
+            "adding": emulated.http(emulated.soap(errorCode=725)),
         }
         self._usual = {
             **self._upnp,
-            "pcp": played.pcp_answer(),
-            "nat_pmp": b"".join(played.nat_pmp_answers()),
+            "pcp": emulated.pcp_answer(),
+            "nat_pmp": b"".join(emulated.nat_pmp_answers()),
             "advertisement": bytes(16) + bytes([38, 2, 1, 0]) + IPv6Address("64:ff9b::").packed[:12],
         }
 

@@ -32,29 +32,29 @@ class Exhibit(NamedTuple):
     """The report has so many of the last lines. The kept folder has all."""
 
 
-Witness = Callable[[], Iterable[Exhibit]]
-_witnesses: list[Witness] = []
-_of_closed_witnesses: list[Exhibit] = []
+Source = Callable[[], Iterable[Exhibit]]
+_sources: list[Source] = []
+_of_closed_sources: list[Exhibit] = []
 
 
-def opened(witness: Witness) -> None:
-    _witnesses.append(witness)
+def opened(source: Source) -> None:
+    _sources.append(source)
 
 
-def closing(witness: Witness, *, is_judged_later: bool = False) -> None:
+def closing(source: Source, *, is_judged_later: bool = False) -> None:
     """Call this before the daemons of a witness are ended. A second call does nothing."""
-    if witness in _witnesses:
-        _witnesses.remove(witness)
+    if source in _sources:
+        _sources.remove(source)
         if is_judged_later or isinstance(sys.exception(), Exception | pytest.fail.Exception):
-            _of_closed_witnesses.extend(witness())
+            _of_closed_sources.extend(source())
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item):
     report = yield
-    exhibits = _of_closed_witnesses.copy()
-    _of_closed_witnesses.clear()
-    if report.failed and (exhibits := exhibits + [exhibit for witness in _witnesses for exhibit in witness()]):
+    exhibits = _of_closed_sources.copy()
+    _of_closed_sources.clear()
+    if report.failed and (exhibits := exhibits + [exhibit for source in _sources for exhibit in source()]):
         report.sections += [*_by_host(exhibits), ("evidence", _keep(item, report, exhibits))]
     return report
 

@@ -233,7 +233,7 @@ def daemon_factory() -> Iterator[Callable[..., Daemon]]:
         made.append(Daemon(folder, **keys))
         return made[-1]
 
-    def witness() -> Iterator[evidence.Exhibit]:
+    def source() -> Iterator[evidence.Exhibit]:
         for daemon in made:
             yield from exhibits.of_daemon(daemon.name, [daemon.log_file], daemon.socket)
 
@@ -245,8 +245,8 @@ def daemon_factory() -> Iterator[Callable[..., Daemon]]:
 
     with ExitStack() as ending:
         ending.callback(kill_all)
-        evidence.opened(witness)
-        ending.callback(evidence.closing, witness)
+        evidence.opened(source)
+        ending.callback(evidence.closing, source)
         yield make
         for daemon in made:
             assert TRACEBACK not in daemon.log(), daemon.log()

@@ -73,15 +73,15 @@ class _WorldOfTests(World):
 
     def __init__(self) -> None:
         super().__init__()
-        self._witness = partial(exhibits.of_world, self)
-        evidence.opened(self._witness)
+        self._evidence_source = partial(exhibits.of_world, self)
+        evidence.opened(self._evidence_source)
         OPEN_WORLDS.append(self)
 
     def close(self) -> None:
         try:
             if self in OPEN_WORLDS:
                 OPEN_WORLDS.remove(self)
-                evidence.closing(self._witness, is_judged_later=self.is_judged_later)
+                evidence.closing(self._evidence_source, is_judged_later=self.is_judged_later)
                 look_at(self.hosts.values())
         finally:
             super().close()

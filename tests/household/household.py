@@ -22,7 +22,7 @@ from tests.helpers.nodes import GENEROUS, ask_daemon, is_of_daemon, wait_for
 from tests.household.situation import MEMBERS, NAME_OF_HOME, SERVER_AT_HOME, SERVER_IN_CLOUD, Situation
 from tests.household.town import GATEWAY, NETWORKS, Town
 from tests.random_hosts.network import Addresses, shell
-from tests.soak.mishaps import AS_AFTER_BOOT
+from tests.soak.faults import AS_AFTER_BOOT
 
 _HOME_NETWORK, _PRINTER = f"{NETWORKS['home']}.0/24", f"{NETWORKS['home']}.20"
 

@@ -29,7 +29,7 @@ DEBIAN = 12
 PARTS = (
     Part("tests/machines/test_kernel_wireguard.py", ("-k", f"debian{DEBIAN}"), machines=True),
     Part("tests/random_hosts/test_random_hosts.py", ("-k", "real_packets")),
-    Part("tests/daemons/test_bad_lines.py"),
+    Part("tests/daemons/test_degraded_links.py"),
     # Rules and shares.
     Part("tests/daemons/test_rules.py"),
     Part("tests/daemons/test_shared_networks.py"),
@@ -42,7 +42,7 @@ PARTS = (
     # Devices.
     Part("tests/daemons/test_phones.py"),
     Part("tests/daemons/test_phone_at_home.py"),
-    Part("tests/daemons/test_spare_peers.py"),
+    Part("tests/daemons/test_backup_peers.py"),
     # Path MTU, relays and TCP.
     Part("tests/daemons/test_bad_links.py"),
     Part("tests/path_matrix/test_path_matrix.py", ("-k", "narrow_at_laptop or narrow_beyond or narrow_relay")),
@@ -51,7 +51,7 @@ PARTS = (
     Part("tests/daemons/test_move_to_direct_path.py"),
     Part("tests/daemons/test_second_address.py"),
     Part("tests/daemons/test_clients.py", real_clock=True),
-    Part("tests/edges/test_relay_of_joined_packets.py"),
+    Part("tests/edges/test_relay_with_gro.py"),
     # Restarts without loss.
     Part("tests/daemons/test_restart.py"),
     # The interface, its routes and the tables.

@@ -11,7 +11,7 @@ from smeg.liveness.heartbeat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.timeouts import REPAIR_AFTER
 from smeg.wire import PayloadKind, pack
-from tests.helpers.standing_mesh import StandingMesh
+from tests.helpers.established_mesh import EstablishedMesh
 from tests.liveness.liveness_bench import FAST, FIRST, LAST, MESH, PEERS, SECOND, OneCore, members
 
 
@@ -84,7 +84,7 @@ RARELY = 3600.0
 
 def missed_is_repaired() -> bool:
     """One of twelve nodes misses the new record of another. Returns whether it has the record three seconds later."""
-    mesh = StandingMesh(12, repair_interval=RARELY)
+    mesh = EstablishedMesh(12, repair_interval=RARELY)
     mesh.begin()
     mesh.network.partition([mesh.hosts[7].station.curve])
     mesh.change_record(mesh.hosts[3])

@@ -4,12 +4,12 @@ import pytest
 
 from actors.runtimes.address import ActorKind
 from scenarios.simulated.gossip import Moved
-from tests.helpers.standing_mesh import StandingMesh
+from tests.helpers.established_mesh import EstablishedMesh
 from tests.local.worlds import codes
 
 
 def test_a_client_that_hears_nobody_says_so_within_20_seconds():
-    world = StandingMesh(peers=6, clients=1)
+    world = EstablishedMesh(peers=6, clients=1)
     world.begin()
     *peers, laptop = world.hosts
     for peer in peers:
@@ -23,7 +23,7 @@ def test_a_client_that_hears_nobody_says_so_within_20_seconds():
 
 @pytest.mark.slow
 def test_a_client_that_loses_only_its_own_peers_does_not_say_so():
-    world = StandingMesh(peers=6, clients=1)
+    world = EstablishedMesh(peers=6, clients=1)
     world.begin()
     laptop = world.hosts[-1]
     own_peers = laptop.dashboard.find(world.mesh).table.rings.upstream(laptop.key)
@@ -33,7 +33,7 @@ def test_a_client_that_loses_only_its_own_peers_does_not_say_so():
 
 
 def server_and_laptop():
-    world = StandingMesh(peers=1, clients=1)
+    world = EstablishedMesh(peers=1, clients=1)
     world.begin()
     return world, *world.hosts
 
@@ -47,7 +47,7 @@ def move(world, host, address):
 
 
 def test_a_client_that_starts_without_any_peer_says_so_within_12_seconds():
-    world = StandingMesh(peers=3, clients=1)
+    world = EstablishedMesh(peers=3, clients=1)
     laptop = world.hosts[-1]
     laptop.start()
     assert not world.run(9, lambda: "no-peer" in codes(laptop))
@@ -55,7 +55,7 @@ def test_a_client_that_starts_without_any_peer_says_so_within_12_seconds():
 
 
 def test_the_time_of_a_sleep_does_not_count_as_silence():
-    world = StandingMesh(peers=3, clients=1)
+    world = EstablishedMesh(peers=3, clients=1)
     laptop = world.hosts[-1]
     laptop.start()
     world.run(2)
@@ -82,7 +82,7 @@ def test_a_server_without_its_laptop_is_healthy_until_it_has_a_new_address(resta
 
 
 def test_a_peer_that_was_heard_at_its_new_address_stays_healthy_when_the_others_are_off():
-    world = StandingMesh(peers=2)
+    world = EstablishedMesh(peers=2)
     world.begin()
     moving, other = world.hosts
     move(world, moving, "10.200.0.1")

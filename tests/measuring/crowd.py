@@ -1,4 +1,4 @@
-"""A real peer whose clients are played (`played_clients.py`). More clients can join, and clients can die."""
+"""A real peer whose clients are played (`emulated_clients.py`). More clients can join, and clients can die."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack
 from tests.helpers.nodes import Node
 from tests.helpers.seeds import SEED
-from tests.measuring import played_clients
+from tests.measuring import emulated_clients
 from tests.measuring.watching import wait_until
 from tests.released.programs import SOURCES as REPOSITORY
 
@@ -40,7 +40,7 @@ class Crowd:
     def __init__(self, world: World, clients: int, newcomers: int = 0, *, like_release_6: bool = False) -> None:
         self.peer = Node(world.host("peer"), world.wireguard(), heartBeatInterval=None)
         self._clients = clients
-        self._orders = played_clients.Orders()
+        self._orders = emulated_clients.Orders()
         self._host = world.host("crowd")
         self._host.run(["ip", "route", "add", "local", str(SOURCES), "dev", "lo"])
         self.peer.host.run(["ip", "route", "add", "default", "via", str(self._host.address(4))])
@@ -51,7 +51,7 @@ class Crowd:
             shutil.copytree(state, self.peer.host.folder / "state")
         self.program = self._start_program()
 
-    def _write_mesh(self, state: Path, room: int) -> played_clients.Cast:
+    def _write_mesh(self, state: Path, room: int) -> emulated_clients.Cast:
         entropy = Random(SEED).randbytes
         store = Store(state, entropy)
         own, address = store.load(), str(self.peer.host.address(4))
@@ -69,26 +69,26 @@ class Crowd:
                 documents += of_client
             else:
                 introduction = pack(PayloadKind.INTRODUCTION, [EMPTY, *signer.shared, *of_client])
-            roles.append(played_clients.Role(source, key, curve.reveal(), introduction))
+            roles.append(emulated_clients.Role(source, key, curve.reveal(), introduction))
         store.save_mesh(replace(signer.mesh, interface=f"smeg-{MESH}", documents=tuple(documents)))
         store.close()
         curve_key = x25519_public(own.curve)
-        return played_clients.Cast(signer.mesh.id, (address, GOSSIP_PORT), peer, curve_key, documents, roles)
+        return emulated_clients.Cast(signer.mesh.id, (address, GOSSIP_PORT), peer, curve_key, documents, roles)
 
     def _start_program(self) -> Process:
-        (self._host.folder / played_clients.CAST).write_bytes(msgspec.msgpack.encode(self._cast))
+        (self._host.folder / emulated_clients.CAST).write_bytes(msgspec.msgpack.encode(self._cast))
         self._give_orders()
         limit = ["prlimit", f"--nofile={len(self._cast.roles) + 100}"]
-        argv = [*limit, sys.executable, "-P", "-m", played_clients.__name__]
+        argv = [*limit, sys.executable, "-P", "-m", emulated_clients.__name__]
         program = self._host.start(argv, env={"PYTHONPATH": str(REPOSITORY)})
-        is_ready = (self._host.folder / played_clients.CONNECTED).exists
+        is_ready = (self._host.folder / emulated_clients.CONNECTED).exists
         wait_until(lambda: is_ready() or not program.running, "the played clients are ready")
         return program
 
     def _give_orders(self) -> None:
         draft = self._host.folder / "draft"
         draft.write_bytes(msgspec.msgpack.encode(self._orders))
-        draft.replace(self._host.folder / played_clients.ORDERS)
+        draft.replace(self._host.folder / emulated_clients.ORDERS)
 
     def check_program(self) -> None:
         """Raises `LocalError` if the program of the clients has ended, because then no figure would be true."""
@@ -119,7 +119,7 @@ class Crowd:
     @property
     def connected(self) -> int:
         """The living clients that the peer has let in. The peer's own count includes unfinished handshakes."""
-        return int((self._host.folder / played_clients.CONNECTED).read_text())
+        return int((self._host.folder / emulated_clients.CONNECTED).read_text())
 
     @property
     def living(self) -> int:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from scenarios.real.hosts import World
+from tests.daemons.emulated_internet import WEB_4, WEB_6, make_internet, route_to_internet
 from tests.daemons.phones import Phone
-from tests.daemons.played_internet import WEB_4, WEB_6, make_internet, route_to_internet
 from tests.helpers.nodes import wait_for, wait_for_value
 from tests.released import programs
 from tests.released.network import Node, side_by_side, until

@@ -13,7 +13,7 @@ from scenarios.script.model import Script
 from scenarios.script.reading import parse
 from scenarios.script.writing import write
 from tests.released.kept import RELEASES, each
-from tests.scenarios.playing import failed
+from tests.scenarios.running import failed
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ import pytest
 from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.script.reading import parse
 from scenarios.simulated.testbed import SimulatedTestbed
-from tests.scenarios.playing import failed
+from tests.scenarios.running import failed
 
 SEED = 2
 """With one seed in four, news of one event reaches one member a moment too late."""

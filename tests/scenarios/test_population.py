@@ -14,7 +14,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.verifier import Verifier
 from smeg.membership.document_store import DocumentStore
 from smeg.wire import PayloadKind
-from tests.helpers.standing_mesh import StandingMesh
+from tests.helpers.established_mesh import EstablishedMesh
 
 
 def formed(count: int) -> World:
@@ -51,7 +51,7 @@ def test_a_mesh_that_was_made_at_once_shows_the_same_members_and_devices_as_one_
 
 
 def test_its_documents_pass_a_new_verifier() -> None:
-    world = StandingMesh(10, 4)
+    world = EstablishedMesh(10, 4)
     known = world.store(world.mesh)
     fresh = DocumentStore(world.mesh, Verifier())
     for host in world.hosts:
@@ -66,7 +66,7 @@ def test_its_documents_pass_a_new_verifier() -> None:
 
 @pytest.mark.slow
 def test_at_the_start_nobody_has_to_send_documents_and_later_changes_stay_apart() -> None:
-    mesh = StandingMesh(10, 4)
+    mesh = EstablishedMesh(10, 4)
     kinds: Counter[bytes] = Counter()
     mesh.network.recorder = lambda source, target, payload: kinds.update([payload[:1]])
     mesh.begin()

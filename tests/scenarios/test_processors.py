@@ -16,7 +16,7 @@ from scenarios.simulated.processor import LONGEST_WAIT, Processor
 from scenarios.simulated.queueing_gossip import MESSAGES_IN_CONNECTION, UnreadMessages
 from smeg.errors import LocalError
 from smeg.messages import Channel, Tick
-from tests.scenarios.playing import played_on_stage
+from tests.scenarios.running import run_on_stage
 
 
 class Worker(Actor):
@@ -117,7 +117,7 @@ def test_connections_are_read_in_turn_and_full_queues_drop_what_arrives():
 
 def test_a_throttled_host_does_no_more_work_than_its_share_allows():
     script = "timeline: [{throttle: {hosts: peers-1, to: 0.01 %}}]\nlasts: 1 s\n"
-    _, stage = played_on_stage(script, 4)
+    _, stage = run_on_stage(script, 4)
     before = {name: host.processor.used for name, host in stage.hosts.items()}
     stage.run(20.0)
     used = {name: host.processor.used - before[name] for name, host in stage.hosts.items()}
@@ -126,7 +126,7 @@ def test_a_throttled_host_does_no_more_work_than_its_share_allows():
 
 
 def test_hosts_have_processors_only_if_the_script_asks_for_them():
-    _, stage = played_on_stage("timeline: [{heal: }]\nlasts: 0\n", 3)
+    _, stage = run_on_stage("timeline: [{heal: }]\nlasts: 0\n", 3)
     assert [host.processor for host in stage.hosts.values()] == [None] * 3
 
 

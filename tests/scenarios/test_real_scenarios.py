@@ -34,7 +34,7 @@ from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from smeg.errors import Problem
 from tests.helpers.nodes import PATIENCE, WorldOfScenario, make_world, wait_for
-from tests.scenarios.playing import failed
+from tests.scenarios.running import failed
 from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, documented_examples
 
 ROOT = Path(__file__).parents[2]

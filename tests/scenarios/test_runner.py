@@ -19,7 +19,7 @@ from scenarios.real.testbed import RealTestbed
 from scenarios.runner.exit_status import FAILED, INTERRUPTED, INVALID, PASSED, UNSUPPORTED
 from scenarios.script.reading import parse
 from tests.released.kept import RELEASES, newest_first
-from tests.scenarios.playing import break_heartbeat_actor, scenario
+from tests.scenarios.running import break_heartbeat_actor, scenario
 
 pytestmark = pytest.mark.slow
 

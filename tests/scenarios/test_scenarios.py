@@ -19,7 +19,7 @@ from scenarios.script.model import Script
 from scenarios.script.reading import parse
 from scenarios.simulated.gossip import UNKNOWN_WORD
 from scenarios.simulated.testbed import SimulatedTestbed
-from tests.scenarios.playing import HOSTS, break_heartbeat_actor, failed, played, scenario, verdict
+from tests.scenarios.running import HOSTS, break_heartbeat_actor, failed, run_script, scenario, verdict
 
 ROOT = Path(__file__).parents[2]
 
@@ -32,7 +32,7 @@ def made(text: str, hosts: str = HOSTS) -> Script:
 
 
 def test_events_happen_at_their_times_after_each_other_and_after_what_they_wait_for() -> None:
-    done = played("""
+    done = run_script("""
 timeline:
   - at: 3 s
     power-off: peers-1
@@ -54,7 +54,7 @@ timeline:
 
 
 def test_one_host_after_another_and_the_end_of_a_fault() -> None:
-    done = played("""
+    done = run_script("""
 timeline:
   - at: 1 s
     restart: {hosts: [peers-1, peers-2, peers-3], every: 4 s, away: 2 s}
@@ -73,7 +73,7 @@ lasts: 5 s
 
 def test_a_condition_that_never_holds_fails_the_run_and_ends_its_timeline(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scenarios.runner.scenario_runner.CONDITION_TIMEOUT", 5.0)
-    done = played("""
+    done = run_script("""
 timeline:
   - partition: [[peers], [rest]]
   - after: {unreachable: {hosts: peers-1, to: peers-2}}
@@ -96,7 +96,7 @@ expect:
 
 def test_an_expectation_that_is_met_too_late_fails() -> None:
     text = "timeline: [{power-off: peers-1}]\nexpect: {eventually: [{known-by-all: , within: %s}]}\n"
-    late, early = played(text % "5 s"), played(text % "500 ms")
+    late, early = run_script(text % "5 s"), run_script(text % "500 ms")
     assert verdict(late, "known-by-all").held
     assert not verdict(early, "known-by-all").held
     assert "has not noticed it for peers-1" in verdict(early, "known-by-all").what
@@ -104,7 +104,7 @@ def test_an_expectation_that_is_met_too_late_fails() -> None:
 
 @pytest.mark.slow
 def test_a_partition_makes_two_leaders_that_are_right_each_on_its_side() -> None:
-    done = played("""
+    done = run_script("""
 timeline:
   - partition: [[peers-1, peers-2, clients-1], [rest]]
 expect:
@@ -123,7 +123,7 @@ expect:
 
 
 def test_each_kind_of_check_can_fail() -> None:
-    done = played("""
+    done = run_script("""
 timeline:
   - power-off: peers-1
 expect:
@@ -156,13 +156,13 @@ timeline:
     as: more
 expect: {at-end: [{outage: %s}]}
 """
-    assert played(text % "8 s").held
-    broken = played(text % "200 ms")
+    assert run_script(text % "8 s").held
+    broken = run_script(text % "200 ms")
     assert "clients-1 had no answer from clients-2 for" in verdict(broken, "outage").what
 
 
 def test_a_leave_an_eviction_and_a_new_join_become_known_to_all() -> None:
-    done = played("""
+    done = run_script("""
 timeline:
   - leave: peers-2
   - wait: 3 s
@@ -189,7 +189,7 @@ expect:
 
 def test_a_host_whose_certificate_expired_is_no_member_and_is_told_so() -> None:
     hosts = "hosts: {peers: {count: rest}, guests: {count: 2, certified: 3 d}}\n"
-    done = played("""
+    done = run_script("""
 timeline:
   - clock: {hosts: peers, jump: 4 d}
     as: some
@@ -245,7 +245,7 @@ def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
 
 def test_an_exit_that_withdraws_is_left_for_the_other() -> None:
     hosts = 'hosts: {peers: {count: rest}, exits: {count: 2, advertises: "2001:db8:1::/48"}}\n'
-    done = played("""
+    done = run_script("""
 timeline:
   - withdraw: exits-1
   - wait: 5 s

@@ -19,7 +19,7 @@ from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.reductions import leaves_no_new_fault, without_events, without_group, without_mesh
 from scenarios.searching.shrinking import Shrinker, ShrinkResult, header_comment
 from tests.helpers.builders import QUICK
-from tests.scenarios.playing import scenario
+from tests.scenarios.running import scenario
 from tests.scenarios.scripts import drawn_scripts
 
 pytestmark = pytest.mark.slow

@@ -20,7 +20,7 @@ from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
 from tests.edges.interfaces import until
-from tests.scenarios.playing import break_heartbeat_actor, scenario
+from tests.scenarios.running import break_heartbeat_actor, scenario
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from scenarios.runner.testbed import DaemonView
 from scenarios.script.reading import parse
 from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.replacing import replace
-from tests.scenarios.playing import HOSTS, failed, played, verdict
+from tests.scenarios.running import HOSTS, failed, run_script, verdict
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +45,7 @@ def test_a_check_at_the_end_has_a_short_grace_period(until: float, held: bool) -
 
 
 def test_an_expectation_without_an_event_counts_from_the_last_event() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{at: 2 s, power-off: peers-2}, {at: 12 s, start: peers-2}, {at: 20 s, power-off: [peers-3, peers-4]}]
 expect: {eventually: [{known-by-all: , within: 1 s}]}
 """)
@@ -56,7 +56,7 @@ expect: {eventually: [{known-by-all: , within: 1 s}]}
 
 
 def test_an_impossible_event_does_not_fail_expectations_about_later_ones() -> None:
-    done = played("""
+    done = run_script("""
 timeline:
   - {at: 1 s, start: down}
   - {at: 10 s, power-off: peers-2, as: death}
@@ -70,7 +70,7 @@ expect:
 
 
 def test_an_event_whose_time_is_over_when_its_turn_comes_is_a_failure() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{at: 1 s, power-off: peers-2}, {after: converged, start: peers-2}, {at: 2 s, kill: peers-3}]
 """)
     (words,) = failed(done)
@@ -79,7 +79,7 @@ timeline: [{at: 1 s, power-off: peers-2}, {after: converged, start: peers-2}, {a
 
 def test_only_members_can_leave_and_only_others_can_join() -> None:
     hosts = "hosts: {peers: {count: rest}, guests: {count: 2, begins: outside}}\n"
-    done = played("""
+    done = run_script("""
 timeline:
   - leave: guests
   - evict: guests-1
@@ -96,7 +96,7 @@ timeline:
 
 def test_a_certificate_expires_with_the_time_and_not_by_jumps_alone() -> None:
     hosts = "hosts: {peers: {count: rest}, guests: {count: 2, certified: 20 s}, late: {count: 1, certified: 400 ms}}\n"
-    done = played("""
+    done = run_script("""
 timeline: [{at: 2 s, power-off: guests-1, as: early}, {at: 100 s, power-off: guests-2, as: late}]
 expect:
   eventually:
@@ -111,7 +111,7 @@ expect:
 
 
 def test_the_membership_of_the_founder_does_not_expire() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{at: 2 s, clock: {hosts: everyone, jump: 2 h}}]
 expect: {at-end: [converged, one-leader]}
 lasts: 90 s
@@ -121,13 +121,13 @@ lasts: 90 s
 
 
 def test_a_partition_with_all_on_one_side_cannot_be() -> None:
-    done = played("timeline: [{partition: [down, rest]}]\nexpect: {at-end: [converged]}\n")
+    done = run_script("timeline: [{partition: [down, rest]}]\nexpect: {at-end: [converged]}\n")
     assert failed(done) == ["partition: this was impossible: all hosts are on one side now"]
 
 
 @pytest.mark.parametrize("fault", ["pause: {", "loss: {share: 100 %, "])
 def test_a_fault_that_began_later_goes_on_when_an_earlier_one_ends(fault: str) -> None:
-    done = played(f"""
+    done = run_script(f"""
 timeline:
   - {{at: 2 s, {fault}hosts: [peers-2, peers-4], lasts: 10 s}}, as: first}}
   - {{at: 7 s, {fault}hosts: peers-2}}}}
@@ -148,7 +148,7 @@ lasts: 40 s
     ],
 )
 def test_known_by_all_fails_for_an_event_that_was_undone_too_soon(event: str, later: str, why: str) -> None:
-    done = played(f"""
+    done = run_script(f"""
 timeline: [{{at: 2 s, {event}, as: first}}, {{wait: 100 ms, {later}, as: later}}]
 expect: {{eventually: [{{known-by-all: first, within: 10 s, after: first}}]}}
 lasts: 15 s
@@ -161,7 +161,7 @@ lasts: 15 s
 
 
 def test_an_isolated_host_is_expected_to_be_thought_dead_after_a_while() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{at: 5 s, isolate: leader, as: mute}, {at: 20 s, start: [peers-1, down], as: later}, {at: 40 s, heal: }]
 expect:
   eventually:
@@ -179,7 +179,7 @@ expect:
     "fault", ["isolate: {hosts: peers-2, receiving: yes}", "flap: {hosts: peers-2, lasts: 25 s, down: 25 s}"]
 )
 def test_any_state_is_accepted_for_a_host_that_receives_nothing_or_flaps(fault: str) -> None:
-    done = played(f"""
+    done = run_script(f"""
 timeline: [{{at: 5 s, {fault}}}, {{at: 15 s, power-off: peers-3, as: death}}, {{at: 45 s, heal: }}]
 expect:
   eventually:
@@ -190,7 +190,7 @@ expect:
 
 
 def test_checks_always_hold_in_a_mesh_without_events() -> None:
-    done = played("expect: {always: [one-leader, converged, same-address, {reachable: everyone}, no-loop]}\n")
+    done = run_script("expect: {always: [one-leader, converged, same-address, {reachable: everyone}, no-loop]}\n")
     assert failed(done) == []
     assert len(done.verdicts) == 5
 
@@ -199,7 +199,7 @@ def test_checks_always_hold_in_a_mesh_without_events() -> None:
 
 
 def test_a_check_about_nobody_does_not_hold() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{power-off: everyone}]
 expect:
   at-end:
@@ -217,7 +217,7 @@ lasts: 1 s
 
 
 def test_same_address_fails_for_hosts_that_have_left() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{leave: peers-2}, {evict: peers-3}]
 expect: {at-end: [{same-address: [peers-2, peers-3]}, {same-address: everyone}]}
 """)
@@ -233,7 +233,7 @@ def test_a_member_that_has_no_address_any_more_has_not_the_same(monkeypatch: pyt
         return {} if host == "peers-3" and stage.now > 5.0 else members(stage, host, mesh)
 
     monkeypatch.setattr(SimulatedTestbed, "members", forgotten)
-    done = played("timeline: [{at: 2 s, restart: peers-2}]\nexpect: {at-end: [same-address]}\n")
+    done = run_script("timeline: [{at: 2 s, restart: peers-2}]\nexpect: {at-end: [same-address]}\n")
     (words,) = failed(done)
     assert words.endswith("in demo and now has none")
     assert "peers-3 had" in words
@@ -241,7 +241,7 @@ def test_a_member_that_has_no_address_any_more_has_not_the_same(monkeypatch: pyt
 
 def test_known_by_all_is_checked_in_the_mesh_of_the_event() -> None:
     hosts = "hosts: {home: {count: 3}, office: {count: 3}, edge: {count: 1}}\n"
-    done = played("""
+    done = run_script("""
 meshes: {home: [home], office: [office]}
 bridges: {edge: [home, office]}
 timeline: [{at: 2 s, kill: office-2}]
@@ -255,7 +255,7 @@ expect:
 
 
 def test_one_leader_fails_while_the_leader_is_no_member() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{at: 2 s, leave: leader}]
 expect: {eventually: [{one-leader: , within: 0}, {one-leader: , within: 5 s}]}
 """)
@@ -265,7 +265,7 @@ expect: {eventually: [{one-leader: , within: 0}, {one-leader: , within: 5 s}]}
 
 def test_a_member_that_begins_off_has_an_address_from_the_start() -> None:
     hosts = "hosts: {peers: {count: rest}, sleepers: {count: 1, begins: off}, guests: {count: 1, begins: outside}}\n"
-    done = played("""
+    done = run_script("""
 timeline: [{start: sleepers}]
 expect: {at-end: [{same-address: sleepers}, {same-address: guests}]}
 """, hosts=hosts)  # fmt: skip
@@ -273,7 +273,7 @@ expect: {at-end: [{same-address: sleepers}, {same-address: guests}]}
 
 
 def test_traffic_to_nobody_cannot_be() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{power-off: clients}, {traffic: {hosts: peers, to: 1 of clients}}]
 expect: {at-end: [{outage: 1 s}]}
 lasts: 1 s
@@ -286,7 +286,7 @@ lasts: 1 s
 
 def test_leads_through_fails_if_packets_do_not_arrive() -> None:
     hosts = 'hosts: {peers: {count: 3}, exits: {count: 2, advertises: "2001:db8::/32"}}\n'
-    done = played("""
+    done = run_script("""
 timeline: [{power-off: exits, at: 2 s}]
 expect:
   always: [{leads-through: {hosts: peers, prefix: "2001:db8::/32", over: exits}}]
@@ -300,7 +300,7 @@ expect:
 
 def test_a_host_that_starts_later_is_checked_from_then_on() -> None:
     hosts = "hosts: {peers: {count: 3}, late: {count: 2, begins: off}}\n"
-    done = played("""
+    done = run_script("""
 timeline: [{at: 2 s, heal: , as: before}, {at: 6 s, start: late}, {at: 30 s, partition: [late, rest]}]
 expect:
   always: [{reachable: {hosts: everyone, to: running}}]
@@ -312,7 +312,7 @@ expect:
 
 
 def test_random_hosts_of_a_check_are_drawn_only_once() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{at: 2 s, partition: [4 of peers, rest]}]
 expect:
   eventually:
@@ -328,12 +328,12 @@ expect:
 def test_leads_through_works_for_a_prefix_of_one_address() -> None:
     hosts = 'hosts: {peers: {count: 3}, exits: {count: 1, advertises: "2001:db8::1/128"}}\n'
     expected = 'expect: {at-end: [{leads-through: {hosts: peers, prefix: "2001:db8::1/128", over: exits}}]}\n'
-    assert failed(played(expected, nodes=4, hosts=hosts)) == []
+    assert failed(run_script(expected, nodes=4, hosts=hosts)) == []
 
 
 def test_packets_that_are_cut_off_count_for_no_bridge() -> None:
     hosts = "hosts: {left: {count: 3}, right: {count: 3}, edge: {count: 2}}\n"
-    done = played("""
+    done = run_script("""
 meshes: {a: [left], b: [right]}
 bridges: {edge: [a, b]}
 timeline: [{at: 2 s, partition: [left, rest]}]
@@ -344,7 +344,7 @@ expect: {eventually: [{shares-within: {factor: 2, hosts: left, to: right, over: 
 
 
 def test_the_highest_rate_of_the_run_counts_at_the_end() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{at: 15 s, kill: 4 of peers}, {wait: 15 s, start: of kill}, {wait: 1 min, resume: everyone}]
 expect: {always: [{bounded: {rate: 10}}], at-end: [{bounded: {rate: 10}}, {bounded: {rate: 100}}]}
 """, hosts="hosts: {peers: {count: 6}}\n", nodes=6)  # fmt: skip
@@ -352,13 +352,13 @@ expect: {always: [{bounded: {rate: 10}}], at-end: [{bounded: {rate: 10}}, {bound
 
 
 def test_the_queues_of_daemons_that_are_gone_count_too() -> None:
-    done = played("timeline: [{at: 5 s, power-off: everyone}]\nexpect: {at-end: [{bounded: {queue: 0}}]}\n")
+    done = run_script("timeline: [{at: 5 s, power-off: everyone}]\nexpect: {at-end: [{bounded: {queue: 0}}]}\n")
     (words,) = failed(done)
     assert words.endswith("messages waited for one actor")
 
 
 def test_where_all_messages_are_lost_no_packet_arrives_and_nobody_need_be_thought_alive() -> None:
-    done = played("""
+    done = run_script("""
 timeline:
   - traffic: {hosts: peers-1, to: peers-2}
   - at: 5 s
@@ -376,7 +376,7 @@ lasts: 30 s
 
 
 def test_an_outage_that_is_not_over_counts_though_no_packet_is_due() -> None:
-    done = played("""
+    done = run_script("""
 timeline: [{power-off: peers-2}, {at: 2 s, traffic: {hosts: peers-1, to: peers-2, each: 1 h}}]
 expect: {at-end: [{outage: 5 s}]}
 """)
@@ -388,7 +388,7 @@ expect: {at-end: [{outage: 5 s}]}
 
 @pytest.mark.parametrize(("start", "last", "becomes"), [("", "stop", "daemon down"), ("start: peers-2", "start", "up")])
 def test_a_paused_host_stops_or_starts_only_when_it_is_resumed(start: str, last: str, becomes: str) -> None:
-    done = played(f"""
+    done = run_script(f"""
 timeline:
   - {{at: 2 s, pause: peers-2}}
   - {{at: 4 s, stop: peers-2}}
@@ -402,7 +402,7 @@ expect: {{eventually: [{{converged: , within: 15 s, after: {last}}}, {{converged
 
 def test_a_share_of_the_members_is_enough_if_the_script_says_so() -> None:
     """One of the five survivors gets every message three seconds late."""
-    done = played("""
+    done = run_script("""
 timeline: [{delay: {hosts: clients-1, by: 3 s}}, {kill: peers-2}]
 expect:
   eventually:

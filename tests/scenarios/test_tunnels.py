@@ -14,7 +14,7 @@ from scenarios.script.reading import parse
 from scenarios.searching.attempt import attempt
 from scenarios.simulated.simulated_host import SimulatedHost
 from smeg import messages as m
-from tests.scenarios.playing import played_on_stage
+from tests.scenarios.running import run_on_stage
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +24,7 @@ KEEPALIVE = 25.0
 
 
 def played(text: str) -> RunResult:
-    return played_on_stage(text, hosts=HOSTS)[0]
+    return run_on_stage(text, hosts=HOSTS)[0]
 
 
 def found_after(done: RunResult, check: str = "reachable") -> float:

@@ -14,7 +14,7 @@ from scenarios.script.reading import parse
 from scenarios.simulated.network import Link
 from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.errors import LocalError
-from tests.scenarios.playing import failed, played_on_stage
+from tests.scenarios.running import failed, run_on_stage
 
 FAR = "hosts: {peers: {count: rest}, far: {count: 1, latency: 100 ms, loss: 20 %}}\n"
 NEW = "hosts: {peers: {count: rest}, new: {count: 2, begins: outside}}\n"
@@ -22,7 +22,7 @@ PEERS = "hosts: {peers: {count: rest}}\n"
 
 
 def played(text: str, hosts: str = PEERS) -> tuple[RunResult, SimulatedTestbed]:
-    return played_on_stage(text, hosts=hosts)
+    return run_on_stage(text, hosts=hosts)
 
 
 # Links.

@@ -7,7 +7,7 @@ import time
 
 from scenarios.real.hosts import World
 from tests.soak.company import Company
-from tests.soak.mishaps import Mishaps
+from tests.soak.faults import Faults
 from tests.soak.network import Network
 from tests.soak.observer import Observer
 from tests.soak.resources import Samples
@@ -21,7 +21,7 @@ class Soak:
         self.story = Story()
         self.company = Company(Network(world))
         self.observer = Observer(self.company)
-        mishaps = Mishaps(self.company, self.observer, self.story, seed)
+        mishaps = Faults(self.company, self.observer, self.story, seed)
         self._mishaps, self._survivors = mishaps.endless(), mishaps.survivors
         self.count = 0
         """The mishaps that have begun."""

@@ -10,7 +10,7 @@ from threading import Event, Thread
 import pytest
 
 from smeg.edges.routers import upnp
-from tests.edges.routers.played_router import PORT, http
+from tests.edges.routers.emulated_router import PORT, http
 
 HOST = "127.0.0.1"
 PAUSE = 0.01

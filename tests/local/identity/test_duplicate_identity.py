@@ -19,7 +19,7 @@ from smeg.schedule import act_until_settled
 from smeg.wire import PayloadKind, pack, unpack
 
 MESH = "demo"
-WITNESS = Contact(bytes(32), ())
+REFLECTOR = Contact(bytes(32), ())
 
 
 def new_keys() -> Keys:
@@ -30,16 +30,16 @@ KEYS = new_keys()
 
 
 def daemon(started_at: float, keys: Keys = KEYS) -> DuplicateDetector:
-    twins = DuplicateDetector(keys, Random(started_at), started_at)
-    twins.set_reflectors(m.DuplicateCheckContacts(MESH, (WITNESS,), 0, 0))
-    return twins
+    detector = DuplicateDetector(keys, Random(started_at), started_at)
+    detector.set_reflectors(m.DuplicateCheckContacts(MESH, (REFLECTOR,), 0, 0))
+    return detector
 
 
 def mirrored(sent: list[Message]) -> m.Received:
     greeting = sent[0]
     assert isinstance(greeting, m.SendToKeyHolders)
     payload = pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, unpack(greeting.payload)[1])
-    return m.Received(MESH, m.Channel.TWINS, None, WITNESS.curve, payload)
+    return m.Received(MESH, m.Channel.TWINS, None, REFLECTOR.curve, payload)
 
 
 def answer(answerer: DuplicateDetector, caller: DuplicateDetector, now: float) -> m.Received:
@@ -86,15 +86,15 @@ def test_a_greeting_that_another_node_has_sealed_is_refused() -> None:
 def test_only_the_greetings_of_members_are_mirrored() -> None:
     (call,) = act_until_settled(daemon(0.0).act, 1.0)[0]
     assert isinstance(call, m.SendToKeyHolders)
-    witness, curve = daemon(0.0, new_keys()), os.urandom(32)
+    reflector, curve = daemon(0.0, new_keys()), os.urandom(32)
     for sender, receivers in ((None, []), (NodeKey(os.urandom(32)), [curve])):
-        sent = witness.receive(m.Received(MESH, m.Channel.TWINS, sender, curve, call.payload), 1.0)
+        sent = reflector.receive(m.Received(MESH, m.Channel.TWINS, sender, curve, call.payload), 1.0)
         assert [each.curve for each in sent if isinstance(each, m.SendToKeyHolders)] == receivers
 
 
 def test_a_daemon_that_returns_goes_beyond_all_counters_of_its_twin() -> None:
     earlier, later = daemon(0.0), daemon(100.0)
-    earlier.set_reflectors(m.DuplicateCheckContacts(MESH, (WITNESS,), 0, 7))
+    earlier.set_reflectors(m.DuplicateCheckContacts(MESH, (REFLECTOR,), 0, 7))
     later.receive(answer(earlier, later, 100.0), 100.1)
     act_until_settled(later.act, 200.0)
     later.set_reflectors(m.DuplicateCheckContacts(MESH, (), 0, 0))

@@ -25,9 +25,9 @@ def version(
     return VERIFIER.read(document.raw)
 
 
-def texts(standing: MergedState) -> list[str]:
+def texts(merged: MergedState) -> list[str]:
     """The winner, and the changes that have lost."""
-    return [rules_of(each.setting).text.split()[0] for each in (standing.winner, *standing.lost)]
+    return [rules_of(each.setting).text.split()[0] for each in (merged.winner, *merged.lost)]
 
 
 @QUICK
@@ -58,8 +58,8 @@ def test_release_3_that_goes_on_from_its_own_version_has_not_seen_a_later_one() 
 
 def test_the_end_of_a_trial_by_release_3_is_no_change() -> None:
     new = version(NEW, 2, "new", 5, causal_context=CausalContext({OLD.admin.hash: 1}))
-    standing = merged_state_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
-    assert (texts(standing), standing.is_legacy_compatible) == (["new"], False)
+    merged = merged_state_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
+    assert (texts(merged), merged.is_legacy_compatible) == (["new"], False)
 
 
 def test_a_lineage_is_read_as_it_was_written() -> None:

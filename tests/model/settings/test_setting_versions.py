@@ -10,7 +10,7 @@ from smeg.model.settings.setting_versions import seen_in
 ANN, BOB = b"ann", b"bob"
 
 
-def standing(*lowest_first: Setting) -> MergedState:
+def merged(*lowest_first: Setting) -> MergedState:
     return MergedState("x", lowest_first[::-1], (), NO_CLOCK)
 
 
@@ -20,7 +20,7 @@ def change(by: bytes, number: int, at: int, seen: dict[bytes, int]) -> Setting:
 
 def test_a_copy_neither_hides_a_lost_change_nor_competes_with_a_later_change() -> None:
     apart = change(ANN, 1, 1, {}), change(ANN, 2, 2, {ANN: 1}), change(BOB, 2, 3, {ANN: 1})
-    winner, signer_vector = standing(*apart).winner, seen_in(standing(*apart).versions)
+    winner, signer_vector = merged(*apart).winner, seen_in(merged(*apart).versions)
     assert (winner.change.id, signer_vector) == ((BOB, 2), {ANN: 2, BOB: 2})
     copy = Setting(
         "x",
@@ -31,6 +31,6 @@ def test_a_copy_neither_hides_a_lost_change_nor_competes_with_a_later_change() -
         b"copy",
         CausalContext(signer_vector, is_copy=True, original=winner.change),
     )
-    result = standing(*apart, copy, change(BOB, 3, 4, {ANN: 1, BOB: 2}))
+    result = merged(*apart, copy, change(BOB, 3, 4, {ANN: 1, BOB: 2}))
     assert [each.change.id for each in result.concurrent] == [(BOB, 3), (ANN, 2)]
     assert [each.change.id for each in result.lost] == [(ANN, 2)]

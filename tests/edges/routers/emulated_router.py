@@ -59,7 +59,7 @@ class _Socket:
         pass
 
 
-class PlayedRouter:
+class EmulatedRouter:
     """Each attribute has the answers of one protocol. An empty answer stands for silence."""
 
     def __init__(self, patch: pytest.MonkeyPatch) -> None:

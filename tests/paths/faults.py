@@ -35,7 +35,7 @@ class TroubledNetwork(RandomNetwork):
         self.stage.internet.blocked |= self.cut
         weights = {
             self._boot: 4, self._restart: 2, self._rebind: 3, self._move: 2, self._unplug: 2, self._cut: 2,
-            self._cut_one_way: 2, self._mend: 2, self._set_clock_back: 1, self._leave: 1,
+            self._cut_one_way: 2, self._repair: 2, self._set_clock_back: 1, self._leave: 1,
         }  # fmt: skip
         for mishap in self._random.choices(list(weights), list(weights.values()), k=MISHAPS):
             self._talk(self._random.choice((0, 1, 3, 10, 30)))
@@ -110,7 +110,7 @@ class TroubledNetwork(RandomNetwork):
     def _cut(self) -> None:
         self._set_cut(self.cut | {frozenset(self._random.sample(self.hosts, 2))})
 
-    def _mend(self) -> None:
+    def _repair(self) -> None:
         self._set_cut(set())
 
     def _set_cut(self, cut: set[frozenset[str]]) -> None:

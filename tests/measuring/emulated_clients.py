@@ -41,8 +41,8 @@ from smeg.membership.clocks import time_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, chunks, pack, unpack
-from tests.measuring.played_datagrams import PlayedDatagrams
-from tests.measuring.played_knowledge import EPOCH_SECONDS, SharedKnowledge
+from tests.measuring.emulated_heartbeats import EmulatedHeartbeats
+from tests.measuring.shared_knowledge import EPOCH_SECONDS, SharedKnowledge
 
 CAST, ORDERS, CONNECTED = "cast", "orders", "connected"
 """The files with `Cast` and `Orders`, and the file in which this program counts the living clients that the peer has
@@ -118,7 +118,7 @@ class _Client:
     """`pings` counts the peer's pings in a row, and `pinged_at` is the time of the last ping."""
 
 
-class PlayedClients:
+class EmulatedClients:
     def __init__(self, cast: Cast) -> None:
         self._cast = cast
         self._mesh_frame = cast.mesh.encode()
@@ -129,7 +129,7 @@ class PlayedClients:
         self._router.reconnect_ivl, self._router.reconnect_ivl_max = 200, 2000
         events = zmq.EVENT_CONNECTED | zmq.EVENT_DISCONNECTED
         self._monitor = open_monitor(self._router.context, self._router, "clients", events)
-        self._datagrams = PlayedDatagrams(cast.mesh, cast.peer_address)
+        self._datagrams = EmulatedHeartbeats(cast.mesh, cast.peer_address)
         self._clients: list[_Client] = []
         self._by_address: dict[str, _Client] = {}
         self._by_descriptor: dict[int, _Client] = {}
@@ -381,7 +381,7 @@ class PlayedClients:
 
 
 def main() -> None:
-    PlayedClients(msgspec.msgpack.decode(Path(CAST).read_bytes(), type=Cast)).run()
+    EmulatedClients(msgspec.msgpack.decode(Path(CAST).read_bytes(), type=Cast)).run()
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ QUIET = 12.0
 """Seconds until all nodes have heard each other after their start."""
 
 
-class StandingMesh(World):
+class EstablishedMesh(World):
     """So many peers and clients. They are started by `begin`."""
 
     def __init__(self, peers: int, clients: int = 0, seed: int = 1, **settings: Any) -> None:

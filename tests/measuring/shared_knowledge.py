@@ -1,7 +1,7 @@
 """What the played clients know together: the documents of the mesh, the reports of deaths, and the answers to epochs.
 
 Thousands of clients get the same payloads, so each payload is read only once. The digests come from the product's own
-code. A single client shows a digest only after news has reached that client: see `played_clients.py`.
+code. A single client shows a digest only after news has reached that client: see `emulated_clients.py`.
 """
 
 from __future__ import annotations

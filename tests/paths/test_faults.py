@@ -9,7 +9,7 @@ import os
 import pytest
 
 from tests.helpers.variations import long_cases
-from tests.paths.mishaps import TroubledNetwork
+from tests.paths.faults import TroubledNetwork
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
 

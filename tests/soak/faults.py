@@ -31,7 +31,7 @@ rm -rf /run/smegmesh /run/wireguard
 """
 
 
-class Mishaps:
+class Faults:
     def __init__(self, company: Company, observer: Observer, story: Story, seed: int) -> None:
         self._company, self._observer, self._tell = company, observer, story.tell
         self._network, self._nodes = company.network, company.nodes

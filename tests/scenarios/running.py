@@ -18,14 +18,14 @@ from smeg.liveness.core import Heartbeat
 HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: yes}}\n"
 
 
-def played_on_stage(text: str, nodes: int = 6, hosts: str = HOSTS) -> tuple[RunResult, SimulatedTestbed]:
+def run_on_stage(text: str, nodes: int = 6, hosts: str = HOSTS) -> tuple[RunResult, SimulatedTestbed]:
     script = parse(hosts + text, "made.yaml")
     stage = SimulatedTestbed(script, nodes, 1)
     return ScenarioRunner(script, stage, nodes, 1).play(), stage
 
 
-def played(text: str, nodes: int = 6, hosts: str = HOSTS) -> RunResult:
-    return played_on_stage(text, nodes, hosts)[0]
+def run_script(text: str, nodes: int = 6, hosts: str = HOSTS) -> RunResult:
+    return run_on_stage(text, nodes, hosts)[0]
 
 
 def verdict(done: RunResult, about: str) -> Verdict:

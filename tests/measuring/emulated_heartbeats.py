@@ -44,7 +44,7 @@ class _ClientsOffer:
     """The contents of the last datagram."""
 
 
-class PlayedDatagrams:
+class EmulatedHeartbeats:
     def __init__(self, mesh: str, peer: tuple[str, int]) -> None:
         self._mesh_name, self._peer = mesh_hash(mesh), peer
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
