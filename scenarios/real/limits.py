@@ -17,19 +17,19 @@ from scenarios.script.selectors import OfRole, Selection
 from scenarios.script.verb import LinkFeature
 
 NO_NETEM = "this kernel has no netem, nor packet sockets: as root, modprobe sch_netem, or play it on another machine"
-FARTHEST = 0.4
+MAX_LATENCY = 0.4
 """Seconds in one direction. The handshake of a connection takes three and a half round trips, and may take 3 s at
 most."""
-TOO_FAR = f"daemons cannot dial hosts that are more than {FARTHEST:g} s away: a handshake has to end within 3 s"
-BY_PROGRAM = "this kernel has no netem: a program delays each frame instead, and takes CPU time for it"
+TOO_FAR = f"daemons cannot dial hosts that are more than {MAX_LATENCY:g} s away: a handshake has to end within 3 s"
+USERSPACE_DELAY = "this kernel has no netem: a program delays each frame instead, and takes CPU time for it"
 NO_DROPS = "there is no nftables that drops at a switch: install nftables, or modprobe nft_meta_bridge"
-NO_CHANCE = "this kernel's nftables have no random numbers: modprobe nft_numgen"
-NO_DOUBLES = "this kernel has neither netem nor nftables' dup: modprobe sch_netem or nft_dup_netdev"
+NO_RANDOM_DROPS = "this kernel's nftables have no random numbers: modprobe nft_numgen"
+NO_DUPLICATION = "this kernel has neither netem nor nftables' dup: modprobe sch_netem or nft_dup_netdev"
 NO_NAT = "this kernel translates no addresses: modprobe nft_masq"
 
-NO_TERMS = "real hosts join by an invitation, which does not limit their certificates"
-NO_OTHERS = "only the simulated world has daemons of a later version"
-NO_SHARES = "only the simulated world gives hosts a share of a core"
+NO_CERTIFICATE_EXPIRY = "real hosts join by an invitation, which does not limit their certificates"
+NO_OTHER_VERSIONS = "only the simulated world has daemons of a later version"
+NO_CPU_LIMITS = "only the simulated world gives hosts a share of a core"
 
 
 _BRIDGE = (
@@ -94,21 +94,21 @@ def _of_hosts(script: Script, abilities: KernelFeatures) -> Iterator[Limitation]
     for group in script.hosts:
         about = f"hosts.{group.name}"
         if group.certified:
-            yield Limitation(group.line, f"{about}: certified", NO_TERMS, True)
+            yield Limitation(group.line, f"{about}: certified", NO_CERTIFICATE_EXPIRY, True)
         if group.speaks != "this":
-            yield Limitation(group.line, f"{about}: speaks {group.speaks}", NO_OTHERS, True)
+            yield Limitation(group.line, f"{about}: speaks {group.speaks}", NO_OTHER_VERSIONS, True)
         if group.processor:
-            yield Limitation(group.line, f"{about}: processor", NO_SHARES, True)
+            yield Limitation(group.line, f"{about}: processor", NO_CPU_LIMITS, True)
         if group.nat and not abilities.can_nat:
             yield Limitation(group.line, f"{about}: nat", NO_NAT, True)
         if (group.firewall or not group.udp) and not abilities.can_drop:
             yield Limitation(group.line, f"{about}: {'udp' if not group.udp else 'firewall'}", NO_DROPS, True)
         if group.latency and not abilities.netem:
             yield _slow(group.line, f"{about}: latency", abilities)
-        if group.latency > FARTHEST:
+        if group.latency > MAX_LATENCY:
             yield Limitation(group.line, f"{about}: latency {group.latency:g} s", TOO_FAR, True)
         if group.loss and not abilities.can_drop_randomly:
-            yield Limitation(group.line, f"{about}: loss", NO_CHANCE, True)
+            yield Limitation(group.line, f"{about}: loss", NO_RANDOM_DROPS, True)
 
 
 def _of_acts(script: Script, abilities: KernelFeatures) -> Iterator[Limitation]:
@@ -118,20 +118,20 @@ def _of_acts(script: Script, abilities: KernelFeatures) -> Iterator[Limitation]:
             case LinkFeature.DELAY if not abilities.netem:
                 yield _slow(event.line, verb, abilities)
             case LinkFeature.DUPLICATE if not abilities.can_duplicate:
-                yield Limitation(event.line, verb, NO_DOUBLES, True)
+                yield Limitation(event.line, verb, NO_DUPLICATION, True)
             case LinkFeature.DROP_AT_RANDOM if not abilities.can_drop_randomly:
-                yield Limitation(event.line, verb, NO_CHANCE, True)
+                yield Limitation(event.line, verb, NO_RANDOM_DROPS, True)
             case LinkFeature.DROP if not abilities.can_drop:
                 yield Limitation(event.line, verb, NO_DROPS, True)
         if isinstance(action, a.Throttle):
-            yield Limitation(event.line, verb, NO_SHARES, True)
-        if isinstance(action, a.Delay) and action.by > FARTHEST:
+            yield Limitation(event.line, verb, NO_CPU_LIMITS, True)
+        if isinstance(action, a.Delay) and action.by > MAX_LATENCY:
             yield Limitation(event.line, verb, TOO_FAR, True)
 
 
 def _slow(line: int, what: str, abilities: KernelFeatures) -> Limitation:
     if abilities.can_delay:
-        return Limitation(line, f"{what} by the kernel", BY_PROGRAM, False)
+        return Limitation(line, f"{what} by the kernel", USERSPACE_DELAY, False)
     return Limitation(line, what, NO_NETEM, True)
 
 

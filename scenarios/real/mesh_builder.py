@@ -12,7 +12,7 @@ from scenarios.real.views import ViewPoller
 from scenarios.script.model import Script
 from smeg.errors import LocalError, Problem
 
-AT_A_TIME = 3
+BATCH_SIZE = 3
 """Daemons that start or join a mesh at the same time. More would only wait for each other."""
 Wait = Callable[[str, Callable[[], bool]], None]
 """Waits until a condition is true. The text describes it. Raises `LocalError` if that takes too long."""
@@ -64,4 +64,4 @@ class MeshBuilder:
 
 
 def _batches(names: Sequence[str]) -> Iterator[Sequence[str]]:
-    return (names[start : start + AT_A_TIME] for start in range(0, len(names), AT_A_TIME))
+    return (names[start : start + BATCH_SIZE] for start in range(0, len(names), BATCH_SIZE))

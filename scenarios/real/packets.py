@@ -11,10 +11,10 @@ from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
 from scenarios.runner.testbed import PacketPath
 
-MOST_HOPS = 12
+MAX_HOPS = 12
 TRIES = 2
 """Packets that are sent for a hop without an answer."""
-ANSWERS = {"reply": "arrived", "unreachable": "no way on", "exceeded": "its hop limit is reached"}
+OUTCOME_TEXTS = {"reply": "arrived", "unreachable": "no way on", "exceeded": "its hop limit is reached"}
 
 
 class _Trace:
@@ -30,7 +30,7 @@ class _Trace:
 
     @property
     def over(self) -> bool:
-        return self.last is not None or len(self.passed) == MOST_HOPS
+        return self.last is not None or len(self.passed) == MAX_HOPS
 
     def send_next(self) -> None:
         """Send a packet for the next hop, or another one for the same hop."""
@@ -103,10 +103,10 @@ class RealPackets:
         if outcome is None:
             return PacketPath((sender,), False, "no answer")
         if outcome.kind == "reply":
-            return PacketPath((sender, to), True, ANSWERS["reply"])
+            return PacketPath((sender, to), True, OUTCOME_TEXTS["reply"])
         if outcome.kind == "failed":
             return PacketPath((sender,), False, outcome.reporter)
-        return PacketPath((sender, *self._named([outcome.reporter])), False, ANSWERS[outcome.kind])
+        return PacketPath((sender, *self._named([outcome.reporter])), False, OUTCOME_TEXTS[outcome.kind])
 
     def trace(self, wanted: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """The whole paths from hosts to addresses, all found at the same time."""
@@ -129,14 +129,14 @@ class RealPackets:
         # A host that cannot send a packet on may have answered for the previous hop, too.
         names = tuple(dict.fromkeys([sender, *self._named(trace.passed)]))
         match trace.last:
-            case None if len(trace.passed) == MOST_HOPS:
+            case None if len(trace.passed) == MAX_HOPS:
                 return PacketPath(names, False, "it reaches no end")
             case None:
                 return PacketPath(names, False, f"no answer from hop {len(trace.passed) + 1}")
             case Outcome("failed", why):
                 return PacketPath(names, False, why)
             case Outcome(what):
-                return PacketPath(names, what == "reply", ANSWERS[what])
+                return PacketPath(names, what == "reply", OUTCOME_TEXTS[what])
 
     def _named(self, addresses: Sequence[str]) -> list[str]:
         names = {address: name for (name, _), address in self.addresses.items()}

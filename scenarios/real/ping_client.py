@@ -18,9 +18,9 @@ from scenarios.real.hosts import Host
 from scenarios.real.reactor import Reactor
 
 DEFAULT_HOP_LIMIT = 64
-FORGET = 60.0
+ECHO_EXPIRY = 60.0
 """Seconds after which an echo is forgotten."""
-MOST_SENT = 20_000
+MAX_SENT = 20_000
 """Echoes of one host that are waited for. If there are more, the oldest are forgotten."""
 
 
@@ -52,7 +52,7 @@ class Pinger:
     def send(self, address: str, hops: int, ended: OnOutcome) -> None:
         self._number += 1
         now = time.monotonic()
-        while self._sent and (len(self._sent) > MOST_SENT or next(iter(self._sent.values()))[0] < now - FORGET):
+        while self._sent and (len(self._sent) > MAX_SENT or next(iter(self._sent.values()))[0] < now - ECHO_EXPIRY):
             del self._sent[next(iter(self._sent))]
         self._sent[self._number] = (now, ended)
         assert self._process.stdin is not None

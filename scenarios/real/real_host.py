@@ -25,9 +25,9 @@ RESTART_POLL = 0.1
 CLOCK = f"{HOME}/clock"
 FAKE_CLOCK = f"{HOME}/fake_clock"
 STATE = f"{HOME}/state"
-DISK = "8m"
+DISK_SIZE = "8m"
 """The size of a disk that may become full."""
-BEHIND = IPv6Network("fd78::/64")
+PROBE_TARGETS = IPv6Network("fd78::/64")
 """The network with the targets of exit probes."""
 PROBE_PORT = 443
 
@@ -78,7 +78,7 @@ class RealHost:
         self._configure(self.group)
         if may_fill:
             self.host.run(["mkdir", "-p", "-m", "700", STATE])
-            self.host.run(["mount", "-t", "tmpfs", "-o", f"size={DISK},mode=700", "tmpfs", STATE])
+            self.host.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_SIZE},mode=700", "tmpfs", STATE])
         if fake_clock:
             self.change_clocks(0.0, 1.0)
             (self.host.folder / "fake_clock").mkdir()
@@ -111,7 +111,7 @@ class RealHost:
         return [str(self.host.address(family)) for family in (4, 6) if self.group.families in ("both", f"ipv{family}")]
 
     def _probed(self) -> str:
-        return str(BEHIND[self.host.number])
+        return str(PROBE_TARGETS[self.host.number])
 
     @property
     def up(self) -> bool:

@@ -1,7 +1,7 @@
 """Makes links slow if the kernel has no netem: `slow_links.py PORT:FAR...`, controlled through standard input.
 
 Each port leads to a host, and its far end leads to the switch. This program passes frames on between the two. After a
-line `PORT DELAY STRAGGLE`, all frames of a link take `DELAY` seconds in each direction. A share `STRAGGLE` of the
+line `PORT DELAY STRAGGLE`, all frames of a link take `DELAY` seconds in each direction. A share `REORDER_DELAY` of the
 frames to the host takes up to `LATE_SECONDS` more, so that others overtake them. The program needs only the standard
 library.
 """
@@ -19,10 +19,10 @@ from dataclasses import dataclass
 from itertools import count
 
 LATE_SECONDS = 0.04
-MOST_FRAMES = 50_000
+MAX_FRAMES = 50_000
 """Frames that are in flight. Further frames are lost."""
 BATCH = 64
-LARGEST = 1 << 17
+MAX_FRAME_BYTES = 1 << 17
 """Bytes of a frame that the kernel has not cut into segments yet."""
 _ALL = 0x0003
 _SOL_PACKET, _VNET_HDR = 263, 15
@@ -62,7 +62,7 @@ def receive(one: socket.socket) -> list[bytes]:
     frames: list[bytes] = []
     try:
         for _ in range(BATCH):
-            frame, (_, _, kind, *_) = one.recvfrom(LARGEST)
+            frame, (_, _, kind, *_) = one.recvfrom(MAX_FRAME_BYTES)
             if kind != _OUTGOING:
                 frames.append(frame)
     except OSError:
@@ -99,7 +99,7 @@ def main() -> None:
             now = time.monotonic()
             for frame in receive(ready):
                 takes = link.towards_host() if to_host else link.delay
-                if len(in_flight) < MOST_FRAMES:
+                if len(in_flight) < MAX_FRAMES:
                     heapq.heappush(in_flight, (now + takes, next(order), out, frame))
         while in_flight and in_flight[0][0] <= time.monotonic():
             _, _, out, frame = heapq.heappop(in_flight)

@@ -42,14 +42,14 @@ INTERNET_ADDRESS = IPv6Address("2001:db8::1")
 own."""
 TIMEOUT = 60.0
 """Seconds that each step of the set-up may take."""
-SETTLED = 3.0
+IDLE_TIME = 3.0
 """Seconds for which everything has to be idle. Twice as long with several meshes, or if a host advertises a
 network."""
 LOOP_PROBE_INTERVAL = 0.5
 """Seconds between two packets of a pair that are sent to find loops."""
 MAX_LOOP_PROBES = 200
 """Pairs between which such packets are sent."""
-LINES = 3
+LOG_LINES = 3
 """Lines from the log of a daemon that ended."""
 _log = logging.getLogger(__name__)
 
@@ -127,7 +127,7 @@ class RealTestbed:
     def _wait_until_idle(self) -> None:
         routed = len(self._script.meshes) > 1 or self._script.has_exits
         since = began = time.monotonic()
-        while time.monotonic() < since + SETTLED * (2 if routed else 1):
+        while time.monotonic() < since + IDLE_TIME * (2 if routed else 1):
             self.run(0.2)
             if why := self._why_not_idle():
                 since = time.monotonic()
@@ -172,7 +172,7 @@ class RealTestbed:
     def _check_daemons(self) -> None:
         for host in self.hosts.values():
             if host.died:
-                last = " ".join(host.log().strip().splitlines()[-LINES:])
+                last = " ".join(host.log().strip().splitlines()[-LOG_LINES:])
                 raise LocalError("daemon-ended", f"the daemon of {host.name} ended by itself: {last}", "see its log")
 
     def do(self, act: ResolvedAction) -> None:

@@ -23,11 +23,11 @@ from scenarios.real import slow_links
 from scenarios.real.hosts import Host, World
 from smeg.errors import LocalError
 
-PARTS = 10_000
+RANDOM_RANGE = 10_000
 """Shares are rounded to one part in so many."""
-STRAGGLE = 0.02
+REORDER_DELAY = 0.02
 """Seconds by which an overtaken message is late."""
-MOST_QUEUED = "10000"
+MAX_QUEUED = "10000"
 """Packets that wait at one end of a link."""
 
 
@@ -113,7 +113,7 @@ class Links:
         if self.reordered > 0:
             # On a link without delay, all messages stay behind but those that overtake. On one with a delay, the delays
             # vary so much that messages overtake each other.
-            behind = f"{STRAGGLE * 1000:g}ms"
+            behind = f"{REORDER_DELAY * 1000:g}ms"
             options = (
                 [*options, behind] if options else ["delay", behind, "reorder", f"{(1 - self.reordered) * 100:g}%"]
             )
@@ -129,8 +129,8 @@ class Links:
 
 def _chance(share: float) -> str:
     """A condition that is true for this share of the packets."""
-    parts = round(share * PARTS)
-    return f"numgen random mod {PARTS} < {parts}" if parts < PARTS else "meta length > 0"
+    parts = round(share * RANDOM_RANGE)
+    return f"numgen random mod {RANDOM_RANGE} < {parts}" if parts < RANDOM_RANGE else "meta length > 0"
 
 
 def _set(names: Iterable[str]) -> str:
@@ -203,7 +203,7 @@ class Underlay:
             return
         self._queues[name, device] = options
         argv = ["tc", "qdisc", "replace" if options else "delete", "dev", device, "root"]
-        self._check(run([*argv, "netem", "limit", MOST_QUEUED, *options] if options else argv))
+        self._check(run([*argv, "netem", "limit", MAX_QUEUED, *options] if options else argv))
 
     def _check(self, done: CompletedProcess[str]) -> None:
         if done.returncode != 0:

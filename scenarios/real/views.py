@@ -21,7 +21,7 @@ from smeg.errors import Problem
 
 POLL_INTERVAL = 0.5
 """Seconds between two rounds of requests to a daemon."""
-STALE = 4.0
+STALE_AFTER = 4.0
 """Seconds after which a view is too old."""
 REFRESH_AFTER = 5.0
 """Seconds after which members are asked for even if nothing seems to have changed."""
@@ -72,7 +72,7 @@ class ViewPoller:
 
     @property
     def fresh(self) -> bool:
-        return time.monotonic() < self.at + STALE * self._patience
+        return time.monotonic() < self.at + STALE_AFTER * self._patience
 
     def seen(self, mesh: str) -> DaemonView | None:
         view = self.by_mesh.get(mesh)

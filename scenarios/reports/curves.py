@@ -8,37 +8,37 @@ from itertools import pairwise
 from math import ceil, floor
 
 from scenarios.reports.liveness_raster import detection_delays
-from scenarios.reports.markup import number, seconds, tag, volume
+from scenarios.reports.markup import format_bytes, number, seconds, tag
 from scenarios.reports.run import RunData
 from scenarios.reports.strips import AXIS_LENGTH, LEFT, strip, tick_values, x_of
 from scenarios.runner.time_series import MeshSample
 
-RIBBON = 24
-PLOT = 96
-MOST_MESHES = 6
-MOST_EVENTS = 6
+LEADER_ROW_HEIGHT = 24
+PLOT_HEIGHT = 96
+MAX_MESHES = 6
+MAX_EVENTS = 6
 Point = tuple[float, float]
 
 
 def leaders(run: RunData) -> str:
     """A row for each mesh, with a bar for each time in which the same host leads."""
-    ribbons = "".join(_ribbon(run, mesh, row) for row, mesh in enumerate(run.series.meshes[:MOST_MESHES]))
-    height = RIBBON * min(MOST_MESHES, len(run.series.meshes)) + 4
+    ribbons = "".join(_ribbon(run, mesh, row) for row, mesh in enumerate(run.series.meshes[:MAX_MESHES]))
+    height = LEADER_ROW_HEIGHT * min(MAX_MESHES, len(run.series.meshes)) + 4
     return strip(run, "leaders", height, ribbons, "The leader of each mesh")
 
 
 def _ribbon(run: RunData, mesh: str, row: int) -> str:
     colours: dict[str, int] = {}
-    found = tag("text", escape(mesh), x=LEFT - 8, y=RIBBON * row + 17, class_="tick end")
+    found = tag("text", escape(mesh), x=LEFT - 8, y=LEADER_ROW_HEIGHT * row + 17, class_="tick end")
     for leader, begin, end in _terms(run, row):
         left, right = x_of(run, begin), x_of(run, end)
         name = leader or "nobody"
         kind = f"reign r{colours.setdefault(name, len(colours)) % 6}" if leader else "reign none"
         inside = tag("title", escape(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
-        inside += tag("rect", x=left, y=RIBBON * row + 3, width=max(1.0, right - left), height=RIBBON - 5, rx=4,
+        inside += tag("rect", x=left, y=LEADER_ROW_HEIGHT * row + 3, width=max(1.0, right - left), height=LEADER_ROW_HEIGHT - 5, rx=4,
                       class_=kind)  # fmt: skip
         if right - left > 7 * len(name) + 8:
-            inside += tag("text", escape(name), x=left + 8, y=RIBBON * row + 17.5, class_="reigns")
+            inside += tag("text", escape(name), x=left + 8, y=LEADER_ROW_HEIGHT * row + 17.5, class_="reigns")
         found += tag("g", inside)
     return found
 
@@ -72,7 +72,7 @@ def alive(run: RunData) -> str:
         "path", d=scale.path(total(lambda mesh: mesh.median_alive)), class_="thought"
     )
     inside += tag("path", d=scale.stairs(up), class_="up")
-    return strip(run, "alive", PLOT, inside, "How many members were up, and how many were thought alive")
+    return strip(run, "alive", PLOT_HEIGHT, inside, "How many members were up, and how many were thought alive")
 
 
 def traffic(run: RunData) -> str:
@@ -86,8 +86,8 @@ def traffic(run: RunData) -> str:
     counts = [(one.at, one.messages / took) for took, one in lasted]
     busiest = [(one.at, float(one.busiest)) for _, one in lasted]
     return "".join((
-        _amounts(run, "volume", volumes, volume, f"bytes a second of all {hosts} hosts"),
-        _amounts(run, "each", [(at, value / hosts) for at, value in volumes], volume,
+        _amounts(run, "volume", volumes, format_bytes, f"bytes a second of all {hosts} hosts"),
+        _amounts(run, "each", [(at, value / hosts) for at, value in volumes], format_bytes,
                  "bytes a second of one host, and of the one that sent most", busiest),
         _amounts(run, "count", counts, lambda value: f"{value:,.0f}", "messages a second of all hosts"),
     ))  # fmt: skip
@@ -103,11 +103,11 @@ def _amounts(
 ) -> str:
     most = max(value for _, value in (*line, *other))
     scale = _Scale(run, 0.0, max(1.0, most * 1.08))
-    area = f"M{x_of(run, line[0][0]):.1f} {PLOT}L{scale.path(line)[1:]}V{PLOT}Z"
+    area = f"M{x_of(run, line[0][0]):.1f} {PLOT_HEIGHT}L{scale.path(line)[1:]}V{PLOT_HEIGHT}Z"
     inside = scale.rules(label) + tag("path", d=area, class_="area") + tag("path", d=scale.path(line), class_="sent")
     if other:
         inside += tag("path", d=scale.path(other), class_="busiest")
-    return tag("figcaption", escape(what)) + strip(run, name, PLOT, inside, what)
+    return tag("figcaption", escape(what)) + strip(run, name, PLOT_HEIGHT, inside, what)
 
 
 class _Scale:
@@ -117,7 +117,7 @@ class _Scale:
         self._run, self._low, self._high = run, low, high
 
     def y(self, value: float) -> float:
-        return PLOT * (1 - (value - self._low) / (self._high - self._low))
+        return PLOT_HEIGHT * (1 - (value - self._low) / (self._high - self._low))
 
     def path(self, points: Iterable[Point]) -> str:
         return "M" + "L".join(f"{x_of(self._run, at):.1f} {self.y(value):.1f}" for at, value in points)
@@ -141,7 +141,7 @@ class _Scale:
 def detection_summaries(run: RunData) -> list[str]:
     """For each event in which hosts went down: how soon the other members knew of it."""
     lines = []
-    for name, pairs, times in detection_delays(run)[:MOST_EVENTS]:
+    for name, pairs, times in detection_delays(run)[:MAX_EVENTS]:
         known = len(times) / pairs
         words = f"half of the members knew it after {number(times[pairs // 2])} s, " if known > 0.5 else ""
         words += f"the last after {number(times[-1])} s" if known >= 1 else f"{known:.0%} in the end"

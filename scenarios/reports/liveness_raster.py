@@ -13,9 +13,9 @@ from scenarios.runner.ground_truth import HostState
 from scenarios.script.actions import Kill, PowerOff, Start, Stop
 
 COLUMNS = 960
-MOST_ROWS = 440
+MAX_ROWS = 440
 """With more hosts than this, neighbouring hosts share a row, which shows the worst of them."""
-MOST_NAMED = 40
+MAX_NAMED = 40
 """Up to this number of hosts, each has a row. If there are more, hosts have a row only if there is something to
 show."""
 SHADES = 8
@@ -37,10 +37,10 @@ class Raster:
 
 def raster(run: RunData) -> Raster:
     rows = _Beliefs(run).rows()
-    few = len(rows) <= MOST_NAMED
+    few = len(rows) <= MAX_NAMED
     shown = {host: row for host, row in rows.items() if few or row.count(ALIVE) < COLUMNS}
     quiet = len(rows) - len(shown)
-    together = max(1, ceil(len(shown) / MOST_ROWS))
+    together = max(1, ceil(len(shown) / MAX_ROWS))
     names = list(shown)
     parts = [names[at : at + together] for at in range(0, len(names), together)]
     merged = [bytes(map(max, zip(*(shown[name] for name in part), strict=True))) for part in parts]

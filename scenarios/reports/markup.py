@@ -38,7 +38,7 @@ def seconds(value: float) -> str:
     return f"{hours} h {minutes} min" if minutes else f"{hours} h"
 
 
-def volume(value: float) -> str:
+def format_bytes(value: float) -> str:
     """A number of bytes for people."""
     for unit in ("B", "KB", "MB"):
         if value < 1000:

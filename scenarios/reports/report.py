@@ -18,14 +18,14 @@ import orjson
 
 from scenarios.reports import curves, strips
 from scenarios.reports.liveness_raster import raster
-from scenarios.reports.markup import seconds, tag, volume
+from scenarios.reports.markup import format_bytes, seconds, tag
 from scenarios.reports.run import RunData
 from scenarios.runner.results import Verdict
 from scenarios.runner.run_record import write_file
 from scenarios.script.files import LIBRARY, again, printable_path
 
 PAGE = Path(__file__).parent / "page"
-MOST_FACTS = 600
+MAX_HOVER_SAMPLES = 600
 """Samples that the script of the page gets at most."""
 EVENT_LEGEND = {"k-fault": "a fault", "k-mend": "undoes one, or adds somebody", "k-else": "anything else"}
 RASTER_LEGEND = {
@@ -72,7 +72,7 @@ def _head(run: RunData) -> str:
         ("seed", str(run.origin.seed)),
         *([("patience", f"{run.origin.patience:g}")] if run.origin.patience != 1.0 else []),
         ("lasted", seconds(run.play.seconds)),
-        ("each sent", f"{volume(sent / max(1, len(run.play.hosts)) / run.span)}/s"),
+        ("each sent", f"{format_bytes(sent / max(1, len(run.play.hosts)) / run.span)}/s"),
         *([("trace", run.play.trace)] if run.play.trace else []),
     ]
     listed = "".join(tag("div", tag("dt", escape(name)) + tag("dd", escape(value))) for name, value in facts)
@@ -99,7 +99,7 @@ def _sections(run: RunData, name: str) -> list[str]:
     items = "".join(tag("li", escape(one)) for one in curves.detection_summaries(run))
     return [
         _section("What had to hold", _verdicts(run.play.verdicts) if run.play.verdicts else ""),
-        _section("What happened", _figure(strips.faults(run), _legend(EVENT_LEGEND))),
+        _section("What happened", _figure(strips.event_strip(run), _legend(EVENT_LEGEND))),
         _section(
             "Who knew what when",
             tag("p", escape(f"Each row is a host, and each column a moment.{kept}{omitted}"), class_="note")
@@ -176,7 +176,7 @@ def _command(line: str) -> str:
 
 def _facts(run: RunData) -> str:
     """The values that the script of the page shows for each moment, as JSON."""
-    every = ceil(len(run.series.samples) / MOST_FACTS)
+    every = ceil(len(run.series.samples) / MAX_HOVER_SAMPLES)
     samples = [
         [one.at, sum(mesh.running for mesh in one.meshes), sum(mesh.median_alive for mesh in one.meshes),
          ", ".join(dict.fromkeys(mesh.leader or "nobody" for mesh in one.meshes)),

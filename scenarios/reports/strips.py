@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from html import escape
 from math import floor, log10
 
-from scenarios.reports.liveness_raster import MOST_NAMED, Raster
+from scenarios.reports.liveness_raster import MAX_NAMED, Raster
 from scenarios.reports.markup import Colour, png_data_url, seconds, tag
 from scenarios.reports.run import EventSpan, RunData
 from scenarios.script.actions import WORDS, Heal
@@ -18,8 +18,8 @@ WIDTH = 1100
 LEFT = 122
 """The distance from the left edge of a picture to time 0. Lengths are in the units of SVG."""
 AXIS_LENGTH = 960
-LANE = 22
-MOST_LANES = 24
+LANE_HEIGHT = 22
+MAX_LANES = 24
 LIGHT: tuple[Colour, ...] = (
     (0, 0, 0, 0), (226, 236, 233, 255),
     *((round(158 - 150 * k / 7), round(202 - 154 * k / 7), round(235 - 120 * k / 7), 255) for k in range(8)),
@@ -74,7 +74,7 @@ def _times(span: float) -> list[float]:
     return [step * k for k in range(int(span / step) + 1)]
 
 
-def faults(run: RunData) -> str:
+def event_strip(run: RunData) -> str:
     lanes: list[float] = []
     drawn = []
     left_out = 0
@@ -86,13 +86,15 @@ def faults(run: RunData) -> str:
         lane = next(
             (number for number, used_to in enumerate(lanes) if used_to + 14 < _starts(begin, end, width)), len(lanes)
         )
-        if lane >= MOST_LANES:
+        if lane >= MAX_LANES:
             left_out += 1
             continue
         lanes[lane : lane + 1] = [free]
         drawn.append(_event(event, begin, end, width, lane, text))
-    more = tag("text", f"and {left_out} more", x=LEFT, y=LANE * len(lanes) + 14, class_="tick") if left_out else ""
-    height = LANE * max(1, len(lanes)) + (LANE if left_out else 4)
+    more = (
+        tag("text", f"and {left_out} more", x=LEFT, y=LANE_HEIGHT * len(lanes) + 14, class_="tick") if left_out else ""
+    )
+    height = LANE_HEIGHT * max(1, len(lanes)) + (LANE_HEIGHT if left_out else 4)
     return strip(run, "faults", height, "".join(drawn) + more, "What was done, and when")
 
 
@@ -112,7 +114,7 @@ def _event_label(event: EventSpan, all_hosts: int) -> str:
 
 
 def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, text: str) -> str:
-    middle = lane * LANE + LANE / 2 + 2
+    middle = lane * LANE_HEIGHT + LANE_HEIGHT / 2 + 2
     category = Category.REPAIR if event.action.only_ends else event.action.category
     kind = category.value
     bar = (
@@ -137,7 +139,7 @@ def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, 
 def liveness_strip(run: RunData, raster: Raster) -> str:
     if not raster.rows:
         return ""
-    least = 14.0 if len(raster.rows) <= MOST_NAMED else 1.0
+    least = 14.0 if len(raster.rows) <= MAX_NAMED else 1.0
     row_height = max(least, min(18.0, 420 / len(raster.rows)))
     height = row_height * len(raster.rows)
     images = "".join(

@@ -17,17 +17,17 @@ from scenarios.script import expectations as e
 from scenarios.script.model import Script
 from scenarios.script.verb import VisibleChange
 
-MOST_PAIRS = 100
+MAX_PAIRS = 100
 """Pairs of hosts between which packets are checked."""
-NAMED = 3
+MAX_NAMED = 3
 """Hosts or pairs that a verdict names."""
-NOBODY = "no host matches at this moment"
+NO_MATCHING_HOST = "no host matches at this moment"
 NO_OBSERVER = "no host is up that could know it"
 """A host does not count if its link is cut, or if it was paused a moment ago."""
-ABOUT_HOSTS = (VisibleChange.HOSTS_GONE, VisibleChange.HOSTS_BACK, VisibleChange.HOSTS_CUT_OFF)
+HOST_CHANGES = (VisibleChange.HOSTS_GONE, VisibleChange.HOSTS_BACK, VisibleChange.HOSTS_CUT_OFF)
 """News that can only be checked in a mesh of these hosts."""
-SELDOM = 1e-4
-"""The probability with which chance may exceed `most_by_chance`."""
+FALSE_ALARM_RATE = 1e-4
+"""The probability with which chance may exceed `max_bin_load`."""
 Pair = tuple[str, str]
 
 
@@ -94,14 +94,18 @@ class Checks:
                 return self._same_address(check)
             case e.NoInterfaceLeft(hosts):
                 found = [(host, self.stage.interfaces(host)) for host in self.chooser.stable_hosts(hosts)]
-                return _summary([f"{host} has {count} of them" for host, count in found if count]) if found else NOBODY
+                return (
+                    _summary([f"{host} has {count} of them" for host, count in found if count])
+                    if found
+                    else NO_MATCHING_HOST
+                )
             case e.Bounded():
                 return self._bounded(check)
             case e.Told(problem, hosts):
                 chosen = self.chooser.stable_hosts(hosts)
                 if missing := [host for host in chosen if (host, problem) not in self.observations.problems]:
                     return f"{_names(missing)} did not report {problem}"
-                return "" if chosen else NOBODY
+                return "" if chosen else NO_MATCHING_HOST
             case e.Hidden() | e.Dropped() | e.Kept():
                 return self._tidied_up(check)
             case e.Outage(longest):
@@ -151,7 +155,7 @@ class Checks:
     def _tidied_up(self, check: e.Hidden | e.Dropped | e.Kept) -> str:
         mesh, subjects = self.script.mesh(check.mesh), self.chooser.stable_hosts(check.hosts)
         hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.stage.now)]
-        wrong = [] if hosts and subjects else [NO_OBSERVER if subjects else NOBODY]
+        wrong = [] if hosts and subjects else [NO_OBSERVER if subjects else NO_MATCHING_HOST]
         for host in hosts:
             if isinstance(check, e.Hidden):
                 gone = (one for one in subjects if not self.truth.can_send(one) or not self.truth.together(host, one))
@@ -167,7 +171,7 @@ class Checks:
         if index is None or index not in self.chooser.subjects:
             return f"{check.event or 'the event'} has not happened yet"
         action, subjects = self.script.timeline[index].action, self.chooser.subjects[index]
-        if action.visible_change in ABOUT_HOSTS and not self.truth.members[mesh] & {*subjects}:
+        if action.visible_change in HOST_CHANGES and not self.truth.members[mesh] & {*subjects}:
             return f"none of the hosts of this event is in {mesh}"
         undone = self._undone(index, action, subjects)
         if undone:
@@ -179,7 +183,7 @@ class Checks:
         if (len(hosts) - len(wrong)) / len(hosts) >= check.at_least:
             return ""
         return _summary(
-            [f"{host} has not noticed it for {_names(missed)}" for host, missed in wrong[:NAMED]], len(wrong)
+            [f"{host} has not noticed it for {_names(missed)}" for host, missed in wrong[:MAX_NAMED]], len(wrong)
         )
 
     def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
@@ -227,7 +231,7 @@ class Checks:
         for side, leaders in followed.items():
             (leader, _), *others = leaders.most_common()
             if others:
-                wrong.append(" and ".join(f"{count} follow {name}" for name, count in leaders.most_common(NAMED)))
+                wrong.append(" and ".join(f"{count} follow {name}" for name, count in leaders.most_common(MAX_NAMED)))
             elif leader not in members or not self.truth.can_send(leader) or self._side(leader) != side:
                 wrong.append(f"all follow {leader}")
         return _summary(wrong)
@@ -282,10 +286,10 @@ class Checks:
     def pairs(self, senders: tuple[str, ...], receivers: tuple[str, ...]) -> list[Pair]:
         """The pairs of two different hosts. If there are many, some are drawn from the seed."""
         count = len(senders) * len(receivers)
-        if count <= MOST_PAIRS * 4:
+        if count <= MAX_PAIRS * 4:
             every = [(one, other) for one in senders for other in receivers if one != other]
-            return every if len(every) <= MOST_PAIRS else self.chooser.sample(every, MOST_PAIRS)
-        drawn = self.chooser.sample(range(count), MOST_PAIRS)
+            return every if len(every) <= MAX_PAIRS else self.chooser.sample(every, MAX_PAIRS)
+        drawn = self.chooser.sample(range(count), MAX_PAIRS)
         found = ((senders[at // len(receivers)], receivers[at % len(receivers)]) for at in drawn)
         return [(one, other) for one, other in found if one != other]
 
@@ -329,7 +333,7 @@ class Checks:
         pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
         paths = zip(pairs, self.stage.ping_pairs(pairs), strict=True)
         wrong = [f"{one} reaches {to} by {' '.join(path.hosts)}" for (one, to), path in paths if path.arrived]
-        return _summary(wrong) if pairs else NOBODY
+        return _summary(wrong) if pairs else NO_MATCHING_HOST
 
     def _shares(self, check: e.SharesWithin) -> str:
         over = [host for host in self.chooser.stable_hosts(check.over) if self.truth.running(host)]
@@ -345,7 +349,7 @@ class Checks:
         busiest, most = passed.most_common(1)[0]
         # A host sends everything that leaves its mesh by one path. So it is the senders that are distributed, not the
         # packets.
-        chance = most_by_chance(len(senders), len(over)) * len(over) / len(senders)
+        chance = max_bin_load(len(senders), len(over)) * len(over) / len(senders)
         return f"{busiest} has {most / mean:.2f} times the average" if most / mean > max(check.factor, chance) else ""
 
     def _leads_through(self, check: e.LeadsThrough) -> str:
@@ -371,18 +375,18 @@ def _difference(template: str, found: frozenset[str] | set[str], right: frozense
 
 def _names(hosts: Iterable[str]) -> str:
     names = sorted(hosts)
-    more = f" and {len(names) - NAMED} more" if len(names) > NAMED else ""
-    return ", ".join(names[:NAMED]) + more
+    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+    return ", ".join(names[:MAX_NAMED]) + more
 
 
 def _summary(wrong: list[str], count: int = 0) -> str:
     """The first few of these, in one line. `count` is the number of all, if `wrong` has only the first few."""
     count = count or len(wrong)
-    more = f"; and {count - NAMED} more" if count > NAMED else ""
-    return "; ".join(wrong[:NAMED]) + more
+    more = f"; and {count - MAX_NAMED} more" if count > MAX_NAMED else ""
+    return "; ".join(wrong[:MAX_NAMED]) + more
 
 
-def most_by_chance(draws: int, choices: int, seldom: float = SELDOM) -> int:
+def max_bin_load(draws: int, choices: int, seldom: float = FALSE_ALARM_RATE) -> int:
     """The most of `draws` independent draws that chance may give to the busiest of `choices` equally likely choices.
     More than that has a probability of less than `seldom`. With few draws, only an extreme result means anything."""
     if choices < 2:

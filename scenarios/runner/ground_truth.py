@@ -15,7 +15,7 @@ from scenarios.script import actions as a
 from scenarios.script.model import Begins, Script
 from scenarios.script.verb import LastingFault, Verb
 
-SETTLES = 5.0
+SETTLING_TIME = 5.0
 """Seconds after a host or its link came back for which others may still think the host dead."""
 CLIENT_FAILOVER = 5.0
 """Additional seconds for a client. The peers that it used may be gone, and it tries others only then."""
@@ -46,7 +46,7 @@ _TRANSITIONS: dict[type[a.Action], tuple[frozenset[HostState], HostState]] = {
 class GroundTruth:
     def __init__(self, script: Script, nodes: int, patience: float = 1.0) -> None:
         """`patience` stretches the times for which others may still be wrong."""
-        self._settles = SETTLES * patience
+        self._settles = SETTLING_TIME * patience
         self._wake_grace = WAKE_GRACE * patience
         self._client_failover = CLIENT_FAILOVER * patience
         self.groups = dict(script.names(nodes))

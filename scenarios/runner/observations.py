@@ -8,9 +8,9 @@ from typing import Any
 from scenarios.runner.ground_truth import GroundTruth
 from scenarios.runner.testbed import Testbed
 
-MOST_CHANGES = 200_000
+MAX_CHANGES = 200_000
 """Names in the record of changes. Later ones are only counted."""
-MOST_NOTES = 1000
+MAX_NOTES = 1000
 
 
 class Observations:
@@ -26,7 +26,7 @@ class Observations:
         """The time, the host, the mesh, the members that the host thinks dead from now on, and those that it thinks
         alive."""
         self.left_out = 0
-        """The number of names beyond `MOST_CHANGES`."""
+        """The number of names beyond `MAX_CHANGES`."""
         self.notes: list[tuple[float, str, str]] = []
         self.note_counts: Counter[str] = Counter()
         self.problems: set[tuple[str, str]] = set()
@@ -48,7 +48,7 @@ class Observations:
         self._names += len(gone) + len(back)
         if not gone and not back:
             return
-        if self._names > MOST_CHANGES:
+        if self._names > MAX_CHANGES:
             self.left_out += len(gone) + len(back)
         else:
             self.changes.append((round(now, 6), host, mesh, gone, back))
@@ -59,9 +59,9 @@ class Observations:
 
     def noticed(self, host: str, what: str) -> None:
         self.note_counts[what] += 1
-        if len(self.problems) < MOST_CHANGES:
+        if len(self.problems) < MAX_CHANGES:
             self.problems.add((host, what))
-        if len(self.notes) < MOST_NOTES:
+        if len(self.notes) < MAX_NOTES:
             # Notes from before the meshes were idle get the time 0.
             self.notes.append((round(max(0.0, self._stage.now), 6), host, what))
 
@@ -69,8 +69,8 @@ class Observations:
         return {
             "changes": self.changes,
             "left_out": self.left_out,
-            "false_deaths": [text for _, text in self.false_deaths[:MOST_NOTES]],
-            "circles": [[round(at, 6), *path] for at, path in self.loops[:MOST_NOTES]],
+            "false_deaths": [text for _, text in self.false_deaths[:MAX_NOTES]],
+            "circles": [[round(at, 6), *path] for at, path in self.loops[:MAX_NOTES]],
             "notes": self.notes,
             "noticed": dict(sorted(self.note_counts.items())),
         }

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import count, product
 
-from scenarios.runner.checks import NOBODY, Checks
+from scenarios.runner.checks import NO_MATCHING_HOST, Checks
 from scenarios.runner.ground_truth import GroundTruth
 from scenarios.runner.host_chooser import HostChooser
 from scenarios.runner.observations import Observations
@@ -34,7 +34,7 @@ CONDITION_TIMEOUT = 300.0
 """Seconds that an event waits at most for its `after`."""
 FINAL_GRACE = 3.0
 """Seconds that a check still has at the end, because messages may be in flight."""
-PROGRESS = 10.0
+PROGRESS_INTERVAL = 10.0
 """Seconds between two lines of progress when nothing happens."""
 Progress = Callable[[float, str], None]
 """Gets the time and a line of text."""
@@ -97,7 +97,7 @@ class ScenarioRunner:
         self._sent_at_start = stage.sent()
         self._report(0.0, "all is at rest")
         self._check_always()
-        check_at, progress_at = CHECK_INTERVAL, PROGRESS
+        check_at, progress_at = CHECK_INTERVAL, PROGRESS_INTERVAL
         while not self._is_over():
             stage.run(STEP)
             self._truth.expire_certificates(stage.now)
@@ -112,7 +112,7 @@ class ScenarioRunner:
                 self._check_always()
                 self._series.sample()
             if stage.now >= progress_at:
-                progress_at = stage.now + PROGRESS
+                progress_at = stage.now + PROGRESS_INTERVAL
                 self._report(stage.now, "")
         if not self._aborted:
             self._check_at_end()
@@ -176,7 +176,7 @@ class ScenarioRunner:
         now, action = self._stage.now, event.action
         by_founder = isinstance(action, a.Rules) and action.hosts == a.FOUNDER
         if not hosts and action.selection is not None and not by_founder:
-            return NOBODY
+            return NO_MATCHING_HOST
         late = event.at is not None and now > event.at + CHECK_INTERVAL * self._patience
         if late and self._script.timeline[index - 1].at is None:
             return f"its time was {event.at:g} s, and the previous event lasted until {now:.1f} s"

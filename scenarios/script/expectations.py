@@ -25,7 +25,7 @@ from scenarios.script.values import (
 
 PathKind = Literal["direct", "relay", "tcp"]
 ALL = Share(1.0)
-LAST = EventName("")
+LAST_EVENT = EventName("")
 RATE_WINDOW = 10.0
 """In seconds. The message rate of a host is measured over at least this time."""
 QUEUE, MEMORY, ANY_RATE = Count(10_000), Mebibytes(100), Count(0)
@@ -45,7 +45,7 @@ class KnownByAll:
     """All running members know the result of an event: a host is gone, back, new, or no longer a member. This fails if
     the result is undone before all know it."""
 
-    event: Annotated[EventName, "the event, by its `as` or its verb; by default the last one"] = LAST
+    event: Annotated[EventName, "the event, by its `as` or its verb; by default the last one"] = LAST_EVENT
     mesh: Mesh = FIRST_MESH
     at_least: Annotated[Share, "the share of the members that is enough"] = ALL
 

@@ -21,7 +21,7 @@ GroupSize = int | Share | Literal["rest"]
 NO_TIME = Seconds(0.0)
 DEFAULT_RUN_ON = Seconds(10.0)
 NO_LOSS = Share(0.0)
-NO_LIMIT = Share(0.0)
+NO_CPU_LIMIT = Share(0.0)
 SETTINGS = {
     "heartBeatInterval": "heartbeat_interval",
     "suspectAfter": "suspect_after",
@@ -77,7 +77,7 @@ class Group:
     """The line in the script."""
     processor: Annotated[
         Share, "the share of a core that each has; with this key, the work of all hosts takes time"
-    ] = NO_LIMIT
+    ] = NO_CPU_LIMIT
 
     @property
     def has_special_network(self) -> bool:

@@ -29,8 +29,8 @@ from scenarios.script.model import (
     Script,
     When,
 )
-from scenarios.script.tables import DURATION, EVENT_KEYS, EVENTUALLY_KEYS, SIZE, TEXT, TOP_LEVEL_KEYS, Spec, specs
-from scenarios.script.values import LABEL, Kind, Seconds, Sides, nearest_name
+from scenarios.script.tables import DURATION, EVENT_KEYS, EVENTUALLY_KEYS, SIZE, TEXT, TOP_LEVEL_KEYS, FieldSpec, specs
+from scenarios.script.values import LABEL, Seconds, Sides, ValueType, nearest_name
 from smeg.config.yaml_nodes import line_of, shape, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
 from smeg.errors import LocalError
@@ -250,18 +250,18 @@ class ScriptReader(YamlReader):
             return
         yield from node.value
 
-    def _values(self, node: Node, location: str, kind: Kind) -> tuple[Any, ...]:
+    def _values(self, node: Node, location: str, kind: ValueType) -> tuple[Any, ...]:
         """The values in a list, or the value of a single scalar."""
         nodes = list(self._items(node, location, MAX_LIST)) if isinstance(node, SequenceNode) else [node]
         return tuple(value for one in nodes for value in self._read(one, location, kind))
 
-    def _read(self, node: Node, location: str, kind: Kind) -> Iterator[Any]:
+    def _read(self, node: Node, location: str, kind: ValueType) -> Iterator[Any]:
         """Yields the value of a scalar. If it is wrong, yields nothing and notes the mistake."""
         if kind.prose and isinstance(node, ScalarNode):
             return self._value(node, location, kind.expected, lambda text: kind.read(node.value))
         return self._value(node, location, kind.expected, lambda text: kind.read(text or ""))
 
-    def _one(self, entries: Entries, key: str, kind: Kind, default: object) -> object:
+    def _one(self, entries: Entries, key: str, kind: ValueType, default: object) -> object:
         if key not in entries:
             return default
         return next(self._read(entries[key][1], key, kind), default)
@@ -269,7 +269,7 @@ class ScriptReader(YamlReader):
     def _seconds(self, entries: Entries, key: str, default: float) -> Seconds:
         return Seconds(float(str(self._one(entries, key, DURATION, default))))
 
-    def _spec(self, spec: Spec, node: Node, location: str) -> Iterator[Any]:
+    def _spec(self, spec: FieldSpec, node: Node, location: str) -> Iterator[Any]:
         """Yields the value of a field. If it is wrong, the mistake is noted and nothing is yielded."""
         before = len(self.mistakes)
         if spec.type is Sides:

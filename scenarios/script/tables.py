@@ -10,7 +10,7 @@ from ipaddress import IPv6Network
 from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
 from scenarios.script.model import REST, Begins, GroupSize
-from scenarios.script.values import KINDS, Count, Kind, Seconds, count, one_of, share
+from scenarios.script.values import KINDS, Count, Seconds, ValueType, count, one_of, share
 from smeg.replacing import replace
 from smeg.text_decoding import encoding_problem
 
@@ -20,10 +20,10 @@ EVENTUALLY_KEYS = ("within", "after")
 
 
 @dataclass(frozen=True, slots=True)
-class Spec:
+class FieldSpec:
     field: str
     type: object
-    kind: Kind
+    kind: ValueType
     meaning: str
     default: object
 
@@ -37,18 +37,18 @@ class Spec:
 
 
 @cache
-def specs(of: type) -> tuple[Spec, ...]:
+def specs(of: type) -> tuple[FieldSpec, ...]:
     """The keys of a verb, a check or a group: the fields of its class that are annotated with their meaning."""
     hints, found = get_type_hints(of, include_extras=True), []
     for item in fields(of):
         if get_origin(hints[item.name]) is Annotated:
             hint, meaning = get_args(hints[item.name])
             kind = one_of(*get_args(hint)) if get_origin(hint) is Literal else _KINDS[hint]
-            found.append(Spec(item.name, hint, kind, meaning, item.default))
+            found.append(FieldSpec(item.name, hint, kind, meaning, item.default))
     return tuple(found)
 
 
-def fields_of(item: object) -> list[tuple[Spec, Any]]:
+def fields_of(item: object) -> list[tuple[FieldSpec, Any]]:
     """The keys of a verb, a check or a group, with their values."""
     kind: type = type(item)
     return [(spec, getattr(item, spec.field)) for spec in specs(kind)]
@@ -62,15 +62,15 @@ def _size(text: str) -> object:
 
 
 _BEGINS = one_of(*(state.value for state in Begins))
-_KINDS: dict[object, Kind] = {
+_KINDS: dict[object, ValueType] = {
     **KINDS,
     Begins: replace(_BEGINS, read=lambda text: Begins(_BEGINS.read(text))),
     tuple[IPv6Network, ...]: replace(KINDS[IPv6Network], many=True),
-    GroupSize: Kind("a whole number, a percentage of all hosts, or rest", _size),
+    GroupSize: ValueType("a whole number, a percentage of all hosts, or rest", _size),
 }
 _NO_TEXT = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\ud800-\udfff]")
 """Control characters and surrogates. YAML can contain them as escape sequences."""
-TEXT = Kind("text of at most 2000 characters", lambda text: _short(text, 2000), prose=True)
+TEXT = ValueType("text of at most 2000 characters", lambda text: _short(text, 2000), prose=True)
 DURATION = KINDS[Seconds]
 SIZE = KINDS[Count]
 

@@ -47,7 +47,7 @@ _NUMBER = re.compile(r"[0-9]{1,9}(\.[0-9]{1,9})?")
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class ValueType:
     """How values of one type are written."""
 
     expected: str
@@ -130,14 +130,14 @@ def prefix(text: str) -> IPv6Network:
     return found
 
 
-def one_of(*words: str) -> Kind:
+def one_of(*words: str) -> ValueType:
     def read(text: str) -> str:
         if text not in words:
             near = get_close_matches(text[:64], words, 1)
             raise ValueError(f"{short_repr(text)} is none of these" + (f" (did you mean {near[0]}?)" if near else ""))
         return text
 
-    return Kind(f"one of {', '.join(words)}", read)
+    return ValueType(f"one of {', '.join(words)}", read)
 
 
 def classes_by_keyword(union: object) -> dict[str, Any]:
@@ -145,20 +145,22 @@ def classes_by_keyword(union: object) -> dict[str, Any]:
     return {re.sub("(?<=.)(?=[A-Z])", "-", kind.__name__).lower(): kind for kind in get_args(union)}
 
 
-LABEL = Kind("a name: 1 to 40 of a-z, 0-9 and -, a letter first, no - at the end", name)
-KINDS: dict[object, Kind] = {
-    Seconds: Kind(notation.DURATION_RULE, seconds),
-    Offset: Kind(f"{notation.DURATION_RULE}, with - before it to go back", offset),
-    Share: Kind("a percentage from 0 % to 100 %", share),
-    Count: Kind(f"a whole number from 0 to {MAX_COUNT}", count),
-    Mebibytes: Kind(f"{notation.SIZE_RULE}; a number alone is MiB", mebibytes),
-    Factor: Kind("a number from 0.1 to 1000", factor),
-    MeshName: Kind("a mesh of this script", name),
-    EventName: Kind("an event of this script, by its `as` or its verb", name),
-    ProblemCode: Kind("the code of a problem, like second-daemon", name),
-    IPv6Network: Kind("an IPv6 prefix", prefix),
-    bool: Kind("yes or no", notation.read_boolean),
-    Selection: Kind(f"{', '.join(FORMS)}, or a list of these", read_selector, many=True),
-    Sides: Kind("a list of groups that are apart from each other, each written as hosts are", read_selector, many=True),
+LABEL = ValueType("a name: 1 to 40 of a-z, 0-9 and -, a letter first, no - at the end", name)
+KINDS: dict[object, ValueType] = {
+    Seconds: ValueType(notation.DURATION_RULE, seconds),
+    Offset: ValueType(f"{notation.DURATION_RULE}, with - before it to go back", offset),
+    Share: ValueType("a percentage from 0 % to 100 %", share),
+    Count: ValueType(f"a whole number from 0 to {MAX_COUNT}", count),
+    Mebibytes: ValueType(f"{notation.SIZE_RULE}; a number alone is MiB", mebibytes),
+    Factor: ValueType("a number from 0.1 to 1000", factor),
+    MeshName: ValueType("a mesh of this script", name),
+    EventName: ValueType("an event of this script, by its `as` or its verb", name),
+    ProblemCode: ValueType("the code of a problem, like second-daemon", name),
+    IPv6Network: ValueType("an IPv6 prefix", prefix),
+    bool: ValueType("yes or no", notation.read_boolean),
+    Selection: ValueType(f"{', '.join(FORMS)}, or a list of these", read_selector, many=True),
+    Sides: ValueType(
+        "a list of groups that are apart from each other, each written as hosts are", read_selector, many=True
+    ),
 }
 """The kind of value for each type of field."""

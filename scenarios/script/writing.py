@@ -18,7 +18,7 @@ from scenarios.script import expectations as e
 from scenarios.script import selectors as s
 from scenarios.script.model import DEFAULT_RUN_ON, Event, Expectation, Group, GroupSize, Script, When
 from scenarios.script.selectors import Selection, Selector
-from scenarios.script.tables import Spec, fields_of
+from scenarios.script.tables import FieldSpec, fields_of
 from scenarios.script.values import Factor, Offset, Seconds, Share, Sides
 from smeg.notation import duration_text as duration
 
@@ -88,7 +88,7 @@ def _changed_fields(item: a.Action | e.Check | Group) -> dict[str, Any]:
     return {spec.key: _value(spec, value) for spec, value in fields_of(item) if value != spec.default}
 
 
-def _value(spec: Spec, value: Any) -> Any:
+def _value(spec: FieldSpec, value: Any) -> Any:
     if spec.type is Sides:
         return [[selector(one) for one in side] for side in value]
     if spec.type is Selection:

@@ -36,11 +36,11 @@ class BoundedFloat(click.FloatRange):
 
 
 SEED = BoundedInt(-MAX_SEED, MAX_SEED)
-DRAWN = BoundedInt(0, MAX_SEED)
+SCRIPT_SEED = BoundedInt(0, MAX_SEED)
 
 
 @click.command("draw")
-@click.argument("seed", type=DRAWN)
+@click.argument("seed", type=SCRIPT_SEED)
 def draw_command(seed: int) -> None:
     """Print the random scenario that `soak` plays for a seed."""
     click.echo(write(draw(seed)), nl=False)
@@ -113,7 +113,7 @@ def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) 
     help="Stop after this much real time.",
 )
 @click.option("--hours", type=BoundedFloat(0, 1e6), default=0.0, help="Stop after this much simulated time.")
-@click.option("--seed", type=DRAWN, default=1, show_default=True, help="The seed of the first scenario.")
+@click.option("--seed", type=SCRIPT_SEED, default=1, show_default=True, help="The seed of the first scenario.")
 @click.option(
     "--jobs", type=BoundedInt(1, 256), default=1, show_default=True, help="How many scenarios to run in parallel."
 )

@@ -19,16 +19,16 @@ def _of_verbs(target: Target) -> list[RandomFault]:
     return [fault for fault in faults if fault is not None and fault.target == target]
 
 
-AWAY = (2, 5, 20, 45, 60)
+DOWNTIMES = (2, 5, 20, 45, 60)
 FAULTS = (
-    RandomFault(2, "peers", AWAY, ("power-off: HOSTS", "start: of NAME")),
-    RandomFault(2, "peers", AWAY, ("kill: HOSTS", "start: of NAME")),
-    RandomFault(1, "peers", AWAY, ("stop: HOSTS", "start: {hosts: of NAME, every: 1 s}")),
+    RandomFault(2, "peers", DOWNTIMES, ("power-off: HOSTS", "start: of NAME")),
+    RandomFault(2, "peers", DOWNTIMES, ("kill: HOSTS", "start: of NAME")),
+    RandomFault(1, "peers", DOWNTIMES, ("stop: HOSTS", "start: {hosts: of NAME, every: 1 s}")),
     RandomFault(1, "peers", (11, 31), ("power-off: HOSTS", "corrupt-state: of NAME", "start: of NAME")),
     RandomFault(2, "peers", (0.2, 1, 5, 20), ("restart: {hosts: HOSTS, away: SECONDS}",)),
     *_of_verbs("peers"),
     RandomFault(1, "peers", (1,), ("clock: {hosts: HOSTS, jump: -10 min, drift: 1.005}",)),
-    RandomFault(1, "clients", AWAY, ("power-off: HOSTS", "start: of NAME")),
+    RandomFault(1, "clients", DOWNTIMES, ("power-off: HOSTS", "start: of NAME")),
     RandomFault(1, "clients", (1,), ("roam: HOSTS",)),
     RandomFault(1, "clients", (1,), ("nat-rebind: HOSTS",)),
     *_of_verbs("clients"),
@@ -47,12 +47,12 @@ CATASTROPHES = 0.1
 """The share of the scripts in which most hosts may be away for a while."""
 GAPS = (0, 0, 1, 2, 3, 5, 8, 15, 30, 60)
 """Seconds between two faults."""
-REST = 10.0
+COOLDOWN = 10.0
 """Seconds after a fault in which its hosts have no other one."""
 KNOWN_WITHIN = 15.0
 """Seconds within which all members know who is gone if nothing else is wrong, in addition to five heartbeat
 intervals."""
-MOVED_WITHIN = 12.0
+MEMBERSHIP_KNOWN_WITHIN = 12.0
 """Seconds within which all members know who has joined or left."""
 ALL = "all"
 """Stands for all hosts, where it is not known by name which of them have a fault."""
@@ -95,8 +95,8 @@ class FaultGenerator:
         verb = fault.events[0].partition(":")[0]
         name = f"{verb}-{len(self.events) + 1}"
         if fault.target in ("outsider", "member"):
-            self.expected.append((name, mesh, MOVED_WITHIN))
-        elif calm and fault.target == "peers" and fault.lasts == AWAY and mesh in self._meshes_of(hosts):
+            self.expected.append((name, mesh, MEMBERSHIP_KNOWN_WITHIN))
+        elif calm and fault.target == "peers" and fault.lasts == DOWNTIMES and mesh in self._meshes_of(hosts):
             within = KNOWN_WITHIN + 5 * self._interval
             self.expected.append((name, mesh, within))
             lasts = within + 5.0
@@ -106,7 +106,7 @@ class FaultGenerator:
             for word, value in (("HOSTS", hosts), ("MESH", mesh), ("SECONDS", f"{lasts:g} s"), ("NAME", name)):
                 text = text.replace(word, value)
             self.events.append((round(at, 3), text, name if not number else f"{name}-{number}"))
-        self._busy.update(dict.fromkeys(busy, self._at + lasts + REST))
+        self._busy.update(dict.fromkeys(busy, self._at + lasts + COOLDOWN))
         if self.expected and self.expected[-1][0] == name:
             # Nothing else happens until all know it.
             self._at = round(self._at + lasts, 3)

@@ -18,14 +18,14 @@ from scenarios.script.writing import write
 from scenarios.searching.random_faults import FaultGenerator
 from smeg.replacing import replace
 
-MENDED = "mended"
+RECOVERY_EVENT = "mended"
 WITH_PACKET_CHECKS = 0.5
 """The share of the scripts with one mesh and without exits that also check packets. These checks cost the most."""
 RECOVERY_TIME = 25.0
 """Seconds that the meshes have for their recovery after the end of all faults, in addition to five heartbeat
 intervals."""
 DEFAULT_INTERVAL = Seconds(5.0)
-BEHIND = IPv6Network("2001:db8:1::/48")
+ADVERTISED_PREFIX = IPv6Network("2001:db8:1::/48")
 Meshes = dict[str, tuple[str, ...]]
 
 
@@ -40,7 +40,7 @@ def draw(seed: int) -> Script:
         faults.add_random()
     # The founder is always up, so this event has a host even if nobody is down.
     founder = next(iter(topology.founders(topology.nodes).values()))
-    events = [*sorted(faults.events), (faults.quiet_at(), f"start: [{founder}, down]", MENDED)]
+    events = [*sorted(faults.events), (faults.quiet_at(), f"start: [{founder}, down]", RECOVERY_EVENT)]
     packets = len(topology.meshes) > 1 or topology.has_exits or chance.random() < WITH_PACKET_CHECKS
     lines = [write(replace(topology, name=f"drawn-{seed}", settings=settings)), "timeline:"]
     lines += [f"- {{at: {at:g} s, {text}, as: {name}}}" for at, text, name in events]
@@ -71,8 +71,10 @@ def _expected(topology: Script, faults: FaultGenerator, recovery: float, packets
         for group in stable:
             others = ", ".join(name for name in names if name != group.name)
             if group.advertises and others:
-                mended.append(f'leads-through: {{hosts: [{others}], prefix: "{BEHIND}", over: {group.name}}}')
-    later += [f"{check}, after: {MENDED}, within: {recovery:g} s" for check in mended]
+                mended.append(
+                    f'leads-through: {{hosts: [{others}], prefix: "{ADVERTISED_PREFIX}", over: {group.name}}}'
+                )
+    later += [f"{check}, after: {RECOVERY_EVENT}, within: {recovery:g} s" for check in mended]
     at_end = ["bounded: 5000", *(f"converged: {{mesh: {mesh}}}" for mesh in topology.meshes)]
     at_end += [f"same-address: [{', '.join(names)}]"] if names else []
     at_end += [f"no-interface-left: [{', '.join(sorted(faults.left))}]"] if faults.left and packets else []
@@ -138,7 +140,7 @@ def _chain(chance: Random) -> Script:
 
 
 def _exits(chance: Random) -> Script:
-    groups = [Group("peers", chance.randint(3, 6)), Group("exits", 2, advertises=(BEHIND,))]
+    groups = [Group("peers", chance.randint(3, 6)), Group("exits", 2, advertises=(ADVERTISED_PREFIX,))]
     if chance.random() < 0.5:
         groups.append(_clients(chance, chance.randint(1, 2)))
     return _script(groups)

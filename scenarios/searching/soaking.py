@@ -29,13 +29,13 @@ from scenarios.searching.shrinking import Shrinker, header_comment
 from smeg import __version__
 from smeg.errors import LocalError
 
-FORM = 1
+FORMAT_VERSION = 1
 STATE_FILE = "soak.json"
 MAX_KEPT = 100
 """Failures that are kept. Later ones are only counted."""
-AHEAD = 2
+QUEUED_PER_JOB = 2
 """Scripts that wait for each process."""
-PROGRESS = 20.0
+PROGRESS_INTERVAL = 20.0
 """Seconds between two lines of progress."""
 
 
@@ -117,7 +117,7 @@ def soak(account: SoakState, limits: SoakLimits, keep: Path | None, progress: Ca
                         _keep(keep, seed, outcome, pool.submit(shrink_random_script, seed, limits.tries).result())
                 if keep is not None:
                     save(account, keep)
-                if time.monotonic() > reported_at + PROGRESS:
+                if time.monotonic() > reported_at + PROGRESS_INTERVAL:
                     reported_at = time.monotonic()
                     progress(
                         f"{account.hours:.1f} virtual hours, {account.scripts} scripts, {len(account.failed)} failed"
@@ -144,7 +144,7 @@ def _outcomes(pool: Executor, account: SoakState, limits: SoakLimits, end: float
     seed = account.following
     while True:
         enough = bool(limits.hours) and account.hours >= limits.hours
-        while len(waiting) < limits.jobs * AHEAD and time.monotonic() < end and not enough:
+        while len(waiting) < limits.jobs * QUEUED_PER_JOB and time.monotonic() < end and not enough:
             waiting.append((seed, pool.submit(run_random_script, seed)))
             seed += 1
         if not waiting or enough:
@@ -160,7 +160,7 @@ def _keep(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
 
 
 def save(account: SoakState, folder: Path) -> None:
-    fields = {"form": FORM, "version": __version__, **asdict(account)}
+    fields = {"form": FORMAT_VERSION, "version": __version__, **asdict(account)}
     fields["deeds"] = fields.pop("acts")
     write_file(folder / STATE_FILE, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
 
@@ -173,7 +173,7 @@ def load(folder: Path, first: int) -> SoakState:
         return SoakState(first, first)
     try:
         fields: dict[str, Any] = orjson.loads(path.read_bytes())
-        if fields.pop("form") != FORM:
+        if fields.pop("form") != FORMAT_VERSION:
             raise ValueError("another form")
         fields.pop("version")
         account = SoakState(acts=fields.pop("deeds"), **fields)

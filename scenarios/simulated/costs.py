@@ -18,9 +18,9 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.core import Message
 
-HAND_OVER = 0.055e-3
+DISPATCH = 0.055e-3
 """Any message to an actor, also a `Tick`."""
-JUDGING = 0.05e-3
+VALIDATION = 0.05e-3
 """In addition, for each message of another node that an actor gets."""
 DATAGRAM = 0.055e-3
 """Reading one datagram. Sending one is taken to cost the same."""
@@ -36,9 +36,9 @@ def of_message(message: Message) -> float:
     """The cost for the actor that gets this message. The Gossip actor also pays for what it reads and sends."""
     match message:
         case m.Received():
-            return HAND_OVER + JUDGING
+            return DISPATCH + VALIDATION
         case m.HeartbeatsReceived():
-            return HAND_OVER + JUDGING * len(message.senders)
+            return DISPATCH + VALIDATION * len(message.senders)
         case m.MembersChanged() | m.LivenessChanged():
-            return HAND_OVER + CHANGE
-    return HAND_OVER
+            return DISPATCH + CHANGE
+    return DISPATCH

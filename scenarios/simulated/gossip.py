@@ -24,11 +24,11 @@ from smeg.wire import PayloadKind, pack
 
 SILENT_AFTER = 2.0
 """Seconds after which no answer is expected any more from a host that was dialled."""
-DIAL_AGAIN = (1.0, 2.0)
+REDIAL_DELAY = (1.0, 2.0)
 """Seconds between two attempts to dial a host whose daemon is down."""
 UNKNOWN_FIELDS: Mapping[str, str] = {"later": "what nobody knows"}
 """Fields in the record of a later version."""
-UNKNOWN_WORD = b"~\x00\x05later"
+UNKNOWN_PAYLOAD = b"~\x00\x05later"
 UNKNOWN_DOCUMENT = bytes(64) + b'{"kind":"later","mesh":"any"}'
 UNKNOWN_EVERY = 20
 """Messages of a later version, the last of which is followed by an unknown one."""
@@ -42,7 +42,7 @@ class Reset:
 
 
 @dataclass(frozen=True, slots=True)
-class Measured:
+class RttMeasured:
     """The round-trip time of the link to the host with this key was measured."""
 
     curve: bytes
@@ -50,7 +50,7 @@ class Measured:
 
 
 @dataclass(frozen=True, slots=True)
-class Dialled:
+class DialResult:
     curve: bytes
     state: State
 
@@ -129,7 +129,7 @@ class SimulatedGossip(Actor):
                 self._senders.clear()
                 self._times.members_changed()
                 return self._times.changes()
-            case Measured(curve, line):
+            case RttMeasured(curve, line):
                 self._times.measured(curve, line)
                 return self._times.changes()
             case m.MeshStopped():
@@ -162,7 +162,7 @@ class SimulatedGossip(Actor):
                 return [*filter(None, [moved]), m.AddressesFound(addresses, ())]
             case Continued(stopped_at):
                 return [*filter(None, [self._interruptions.note_wake_up(now, stopped_at, 0.0)])]
-            case Dialled():
+            case DialResult():
                 return self._dialled(message)
         return []
 
@@ -229,7 +229,7 @@ class SimulatedGossip(Actor):
 
     def connection_measured(self, curve: bytes, line: RoundTrip) -> None:
         """Called by the network, like `arrive`."""
-        self.address.tell(Measured(curve, line))
+        self.address.tell(RttMeasured(curve, line))
 
     def connection_reset(self, curve: bytes) -> None:
         """Called by the network, like `arrive`."""
@@ -256,14 +256,14 @@ class SimulatedGossip(Actor):
             return
         state = self._network.probe(self._station, curve, endpoints)
         wait = SILENT_AFTER if state is State.OFF else self._network.latency() + self._network.latency()
-        self._later(wait, Dialled(curve, state))
+        self._later(wait, DialResult(curve, state))
 
-    def _dialled(self, message: Dialled) -> list[Message]:
+    def _dialled(self, message: DialResult) -> list[Message]:
         target = self._network.find(message.curve, self._address_book.endpoints_of(message.curve), self._station)
         if target not in self._watched_stations or message.state is State.LISTENING:
             return []
         if message.state is State.REFUSING:
-            self._later(self._random.uniform(*DIAL_AGAIN), Reset(message.curve))
+            self._later(self._random.uniform(*REDIAL_DELAY), Reset(message.curve))
         kind = m.LinkRefused if message.state is State.REFUSING else m.LinkSilent
         members = self._address_book.members_with(message.curve)
         return [
@@ -285,7 +285,7 @@ class FutureVersionGossip(SimulatedGossip):
         self._sent += 1
         if self._sent % UNKNOWN_EVERY == 0:
             unknown = (
-                pack(PayloadKind.DOCUMENTS, [UNKNOWN_DOCUMENT]) if self._sent % (2 * UNKNOWN_EVERY) else UNKNOWN_WORD
+                pack(PayloadKind.DOCUMENTS, [UNKNOWN_DOCUMENT]) if self._sent % (2 * UNKNOWN_EVERY) else UNKNOWN_PAYLOAD
             )
             super()._send(mesh, m.Channel.MEMBERSHIP, to, unknown)
-            super()._send(mesh, m.Channel.HEARTBEAT, to, UNKNOWN_WORD)
+            super()._send(mesh, m.Channel.HEARTBEAT, to, UNKNOWN_PAYLOAD)

@@ -19,7 +19,7 @@ MAPPING_TIMEOUT = 120.0
 """Seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""
 FIRST_RANDOM_PORT = 32768
 """The first port that a NAT uses if it does not keep a host's own."""
-HOMES = 3
+HOME_SUBNETS = 3
 """The number of private networks for hosts with a NAT of their own. As in real life, many of them have the same one."""
 
 
@@ -105,7 +105,7 @@ def make_sites(groups: Mapping[str, Group]) -> dict[str, Site]:
             nat = shared.get(group.name) or Nat(outside=four, keeps_ports=group.ports == "kept")
             if group.lan == "shared":
                 shared[group.name] = nat
-            four = f"192.168.{len(shared) + HOMES if group.lan == 'shared' else number % HOMES}.{2 + len(nat.inside)}"
+            four = f"192.168.{len(shared) + HOME_SUBNETS if group.lan == 'shared' else number % HOME_SUBNETS}.{2 + len(nat.inside)}"
         # A host behind a NAT has no IPv6, unless it has nothing else.
         addresses = {"ipv4": (four,), "ipv6": (six,), "both": (four,) if group.nat else (four, six)}[group.families]
         sites[name] = Site(name, addresses, nat, Firewall() if group.firewall else None, group.udp)

@@ -37,10 +37,12 @@ SIGMA = 0.5
 """One-way latency is lognormal: its median in seconds, and the standard deviation of its logarithm."""
 OVERHEAD = 80
 """Bytes of TCP, IP, CURVE and ZMTP that a message needs in addition to its payload."""
-BEAT = PayloadKind.BEAT.value
-DATAGRAM = 28 + len(seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash(""), BEAT + bytes(BEAT_BYTES - 1))]))
+HEARTBEAT_KIND = PayloadKind.BEAT.value
+HEARTBEAT_BYTES = 28 + len(
+    seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash(""), HEARTBEAT_KIND + bytes(BEAT_BYTES - 1))])
+)
 """Bytes of a heartbeat with the headers of IP and UDP. Like every message here, it is not sent again if it is lost."""
-HANDSHAKE = 4.0
+HANDSHAKE_TRIPS = 4.0
 """One-way trips until messages leave on a new connection, for the handshakes of TCP and CURVE."""
 MAX_REORDER_FACTOR = 20.0
 """The factor by which a late message takes longer at most."""
@@ -323,7 +325,7 @@ class Network:
     def send(self, source: Station, target: Station, mesh: str, channel: Channel, payload: bytes) -> None:
         """Send one message. Faults may keep it from arriving."""
         source.messages += 1
-        source.volume += DATAGRAM if payload[:1] == BEAT else len(payload) + OVERHEAD
+        source.volume += HEARTBEAT_BYTES if payload[:1] == HEARTBEAT_KIND else len(payload) + OVERHEAD
         if self.recorder is not None:
             self.recorder(source.name, target.name, payload)
         if self.shared and source.curve in self.shared:
@@ -348,7 +350,7 @@ class Network:
                 return
             source.connections[target.curve] = target.starts
             target.connections[source.curve] = source.starts
-            source.opening[target.curve] = target.opening[source.curve] = time + delay * HANDSHAKE
+            source.opening[target.curve] = target.opening[source.curve] = time + delay * HANDSHAKE_TRIPS
             if self.slow:
                 for one, other in ((source, target), (target, source)):
                     if one.receiver is not None:

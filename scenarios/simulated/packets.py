@@ -14,7 +14,7 @@ from ipaddress import IPv6Address, IPv6Network
 
 from smeg.model.tunnels.interface import InterfaceState, WgPeer
 
-MOST_HOPS = 64
+MAX_HOPS = 64
 """The hop limit of Linux."""
 Find = Callable[[str, WgPeer], str | None]
 """Finds the host that gets what a host sends to one of its peers."""
@@ -128,7 +128,7 @@ class Packets:
         of these circles.
         """
         hosts, target = [at], int(to)
-        while len(hosts) <= MOST_HOPS:
+        while len(hosts) <= MAX_HOPS:
             devices = self._interfaces(hosts[-1])
             if any(target in device.addresses for device in devices.values()):
                 break
@@ -167,12 +167,12 @@ class Packets:
             ):
                 hosts.append(following)
                 keys.append(own.public_key)
-                following = self._following(following, mesh, relayed) if len(hosts) <= MOST_HOPS else None
+                following = self._following(following, mesh, relayed) if len(hosts) <= MAX_HOPS else None
             if following is None:
                 return ended(End.NOBODY_THERE)
             hosts.append(following)
             keys.append(own.public_key)
-            if following in hosts[:-1] or len(hosts) > MOST_HOPS:
+            if following in hosts[:-1] or len(hosts) > MAX_HOPS:
                 return ended(End.LOOP)
             state = self.states.get(following, {}).get(mesh)
             if state is None or state.public_key != peer.public_key:

@@ -12,7 +12,7 @@ from actors.gossip.send_queue import SendQueue
 from actors.runtimes.runtime import Runtime
 from scenarios.simulated import costs
 from scenarios.simulated.gossip import FutureVersionGossip, SimulatedGossip
-from scenarios.simulated.network import BEAT, Network, Station
+from scenarios.simulated.network import HEARTBEAT_KIND, Network, Station
 from scenarios.simulated.processor import Processor
 from smeg import messages as m
 from smeg.core import Message
@@ -72,7 +72,7 @@ class UnreadMessages:
 
 
 def is_datagram(channel: m.Channel, payload: bytes) -> bool:
-    return channel is m.Channel.HEARTBEAT and payload[:1] == BEAT
+    return channel is m.Channel.HEARTBEAT and payload[:1] == HEARTBEAT_KIND
 
 
 class QueueingGossip(SimulatedGossip):

@@ -35,7 +35,7 @@ REKEY_AFTER = 120.0
 REKEY_ATTEMPT = 90.0
 KEEPALIVE_TIMEOUT = 10.0
 """In seconds, with WireGuard's names."""
-INITIATION, RESPONSE, EMPTY, FULL = 148, 92, 32, 128
+INITIATION, RESPONSE, KEEPALIVE_BYTES, PING_BYTES = 148, 92, 32, 128
 """Bytes of packets. A full one is a ping."""
 
 
@@ -85,7 +85,7 @@ class WireGuard:
         """Send a packet to a peer of a host. Returns the host that gets it."""
         for device in self.devices[host].values():
             if peer.public_key in device.tunnels:
-                return device.send(peer.public_key, FULL)
+                return device.send(peer.public_key, PING_BYTES)
         return None
 
     def answers(self, host: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
@@ -168,7 +168,7 @@ class HandshakingInterface(SimulatedInterface):
             return None
         tunnel.sent += size
         tunnel.sent_at = now
-        if size > EMPTY:
+        if size > KEEPALIVE_BYTES:
             tunnel.unanswered = min(tunnel.unanswered, now)
         found = self._reach(key, tunnel.endpoint)
         if found is None or found[1].session != tunnel.session:
@@ -176,17 +176,17 @@ class HandshakingInterface(SimulatedInterface):
         other, back, seen = found
         back.received += size
         back.endpoint, back.unanswered = seen, inf
-        if size > EMPTY:
+        if size > KEEPALIVE_BYTES:
             self._runtime.call(now + KEEPALIVE_TIMEOUT, other._acknowledge, (self.key, back, now))
         return other.host
 
     def ping(self, to: IPv6Address) -> None:
         """Send an echo request to the address of a peer, which answers it."""
         key = next((key for key, peer in self.read().peers.items() if host_prefix(to) in peer.allowed_ips), None)
-        host = self.send(key, FULL) if key is not None else None
+        host = self.send(key, PING_BYTES) if key is not None else None
         if host is not None:
             for other in self._wireguard.devices[host].values():
-                other.send(self.key, FULL)
+                other.send(self.key, PING_BYTES)
 
     def is_test_answered(self, port: int, initiation: bytes, to: Endpoint) -> bool:
         """Send an initiation that WireGuard has not made. The receiver treats it like any other."""
@@ -273,11 +273,11 @@ class HandshakingInterface(SimulatedInterface):
         """Send an empty packet if this end has received something, and has sent nothing since."""
         key, tunnel, at = received
         if self.up and self.tunnels.get(key) is tunnel and tunnel.sent_at < at:
-            self.send(key, EMPTY)
+            self.send(key, KEEPALIVE_BYTES)
 
     def _keep_alive(self, keepalive: tuple[bytes, Tunnel, int]) -> None:
         key, tunnel, keepalive_number = keepalive
         is_current = self.tunnels.get(key) is tunnel and tunnel.keepalive_number == keepalive_number
         if self.up and is_current and tunnel.keepalive:
-            self.send(key, EMPTY)
+            self.send(key, KEEPALIVE_BYTES)
             self._runtime.call(self._runtime.time + tunnel.keepalive, self._keep_alive, keepalive)

@@ -13,7 +13,7 @@ from scenarios.script.actions import VERBS
 from scenarios.script.expectations import CHECKS
 from scenarios.script.model import MAX_NODES, MIN_NODES, SETTINGS, Begins, Group, GroupSize, When
 from scenarios.script.selectors import Selection
-from scenarios.script.tables import Spec, specs
+from scenarios.script.tables import FieldSpec, specs
 from scenarios.script.values import (
     MAX_COUNT,
     NAME,
@@ -128,7 +128,7 @@ def _or_list(one: Mapping[str, Any]) -> dict[str, Any]:
     return {"anyOf": [one, {"type": "array", "items": one}]}
 
 
-def _value(spec: Spec) -> dict[str, Any]:
+def _value(spec: FieldSpec) -> dict[str, Any]:
     if spec.type is Sides:
         return {"type": "array", "minItems": 2, "items": {"$ref": "#/$defs/hosts"}}
     if spec.type is Selection:
@@ -141,7 +141,7 @@ def _value(spec: Spec) -> dict[str, Any]:
     return _or_list(one) if spec.kind.many else one
 
 
-def _fields(table: tuple[Spec, ...]) -> dict[str, Any]:
+def _fields(table: tuple[FieldSpec, ...]) -> dict[str, Any]:
     """The schema of a mapping with these keys. The value of the first key can be written alone if no other key is
     required. If no key is required, the value can also be empty."""
     properties = {spec.key: {**_value(spec), "description": spec.meaning} for spec in table}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.runner.ground_truth import SETTLES, GroundTruth, HostState
+from scenarios.runner.ground_truth import SETTLING_TIME, GroundTruth, HostState
 from scenarios.runner.testbed import ResolvedAction
 from scenarios.script import actions as a
 from scenarios.script.reading import parse
@@ -29,8 +29,8 @@ def test_a_host_should_be_thought_dead_while_it_is_down_and_alive_soon_after_its
     assert made.expected_dead("demo", "peers-3") == {"peers-1", "peers-2", "late-1"}
     made.apply(ResolvedAction(a.Start(EVERYONE), ("peers-1", "late-1")), 9.0)
     assert made.expected_dead("demo", "peers-3") == {"peers-2"}
-    assert made.may_seem_dead("peers-1", "peers-3", 9.0 + SETTLES)
-    assert not made.may_seem_dead("peers-1", "peers-3", 9.1 + SETTLES)
+    assert made.may_seem_dead("peers-1", "peers-3", 9.0 + SETTLING_TIME)
+    assert not made.may_seem_dead("peers-1", "peers-3", 9.1 + SETTLING_TIME)
 
 
 def test_a_paused_host_may_be_thought_dead_but_may_not_think_others_dead() -> None:
@@ -50,7 +50,7 @@ def test_each_side_of_a_partition_may_think_the_other_dead_and_should() -> None:
     assert not made.may_seem_dead("peers-2", "peers-1", 100.0)
     made.apply(ResolvedAction(a.Heal(), HOSTS), 100.0)
     assert made.expected_dead("demo", "peers-1") == {"late-1"}
-    assert not made.may_seem_dead("peers-3", "peers-1", 100.1 + SETTLES)
+    assert not made.may_seem_dead("peers-3", "peers-1", 100.1 + SETTLING_TIME)
 
 
 def test_hosts_that_a_new_partition_reconnects_may_think_each_other_dead_for_a_while() -> None:
@@ -58,8 +58,8 @@ def test_hosts_that_a_new_partition_reconnects_may_think_each_other_dead_for_a_w
     made.apply(ResolvedAction(a.Partition(()), (), (HOSTS[:2], HOSTS[2:])), 1.0)  # type: ignore[arg-type]
     assert not made.may_seem_dead("peers-2", "peers-1", 1.1)
     made.apply(ResolvedAction(a.Partition(()), (), (HOSTS[:3], HOSTS[3:])), 20.0)  # type: ignore[arg-type]
-    assert made.may_seem_dead("peers-3", "peers-1", 20.0 + SETTLES)
-    assert not made.may_seem_dead("peers-3", "peers-1", 20.1 + SETTLES)
+    assert made.may_seem_dead("peers-3", "peers-1", 20.0 + SETTLING_TIME)
+    assert not made.may_seem_dead("peers-3", "peers-1", 20.1 + SETTLING_TIME)
 
 
 def test_an_event_without_effect_on_a_host_changes_nothing() -> None:

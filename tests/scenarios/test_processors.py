@@ -11,7 +11,7 @@ from actors.runtimes.wiring import ActorRegistry
 from scenarios.real.limits import KernelFeatures, limits
 from scenarios.script.reading import parse
 from scenarios.simulated import costs
-from scenarios.simulated.network import BEAT
+from scenarios.simulated.network import HEARTBEAT_KIND
 from scenarios.simulated.processor import LONGEST_WAIT, Processor
 from scenarios.simulated.queueing_gossip import MESSAGES_IN_CONNECTION, UnreadMessages
 from smeg.errors import LocalError
@@ -107,11 +107,11 @@ def test_connections_are_read_in_turn_and_full_queues_drop_what_arrives():
     unread = UnreadMessages(most_datagrams=2)
     for number in range(MESSAGES_IN_CONNECTION + 5):
         unread.add((b"loud", "", Channel.MEMBERSHIP, b"%d" % number))
-        unread.add((b"loud", "", Channel.HEARTBEAT, BEAT + b"%d" % number))
+        unread.add((b"loud", "", Channel.HEARTBEAT, HEARTBEAT_KIND + b"%d" % number))
     unread.add((b"quiet", "", Channel.MEMBERSHIP, b"only"))
     assert [payload for *_, payload in unread.take_messages(3)] == [b"0", b"only", b"1"]
     assert len(unread.take_messages(10_000)) == MESSAGES_IN_CONNECTION - 2
-    assert [payload for *_, payload in unread.take_datagrams()] == [BEAT + b"0", BEAT + b"1"]
+    assert [payload for *_, payload in unread.take_datagrams()] == [HEARTBEAT_KIND + b"0", HEARTBEAT_KIND + b"1"]
     assert not unread
 
 

@@ -17,7 +17,7 @@ from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from scenarios.script.values import offset, seconds
 from scenarios.script.writing import duration, write
-from scenarios.searching.random_scripts import MENDED, draw
+from scenarios.searching.random_scripts import RECOVERY_EVENT, draw
 from scenarios.simulated.testbed import limits
 from smeg.replacing import replace
 from tests.scenarios.scripts import drawn_scripts
@@ -52,11 +52,11 @@ def test_every_drawn_script_is_right_and_this_world_can_play_it() -> None:
 def test_in_the_end_everything_is_mended_and_something_is_expected_of_it() -> None:
     for script in drawn_scripts():
         last = script.timeline[-1]
-        assert last.name == MENDED
+        assert last.name == RECOVERY_EVENT
         end = float(last.at or 0.0)
         for event in script.timeline:
             assert float(event.at or 0.0) + event.action.duration <= end
-        assert any(one.after == MENDED for one in script.expect)
+        assert any(one.after == RECOVERY_EVENT for one in script.expect)
         names = [event.name for event in script.timeline]
         assert len(set(names)) == len(names)
 

@@ -17,7 +17,7 @@ from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
 from scenarios.script.reading import parse
-from scenarios.simulated.gossip import UNKNOWN_WORD
+from scenarios.simulated.gossip import UNKNOWN_PAYLOAD
 from scenarios.simulated.testbed import SimulatedTestbed
 from tests.scenarios.running import HOSTS, break_heartbeat_actor, failed, run_script, scenario, verdict
 
@@ -224,7 +224,7 @@ def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> Non
     stage.world.network.recorder = lambda source, target, payload: payloads.append(payload)
     done = ScenarioRunner(script, stage, 7, 1).play()
     assert done.held
-    assert UNKNOWN_WORD in payloads
+    assert UNKNOWN_PAYLOAD in payloads
     store = stage.store("peers-2", "demo")
     assert store is not None
     raws = [record.raw for record in store.replica.records.values()]

@@ -8,7 +8,15 @@ from collections.abc import Iterable
 import pytest
 
 from actors.runtimes.virtual import VirtualRuntime
-from scenarios.simulated.network import HANDSHAKE, MAX_REORDER_FACTOR, MEDIAN_LATENCY, OVERHEAD, Network, State, Station
+from scenarios.simulated.network import (
+    HANDSHAKE_TRIPS,
+    MAX_REORDER_FACTOR,
+    MEDIAN_LATENCY,
+    OVERHEAD,
+    Network,
+    State,
+    Station,
+)
 from smeg.documents.endpoints import Endpoint
 from smeg.messages import Channel
 
@@ -101,7 +109,7 @@ def test_the_first_message_to_somebody_waits_for_the_handshake_in_either_directi
     line.send(b, a, b"back")
     start = line.runtime.time
     line.run()
-    assert b.at[0] == pytest.approx((1 + HANDSHAKE) * MEDIAN_LATENCY)
+    assert b.at[0] == pytest.approx((1 + HANDSHAKE_TRIPS) * MEDIAN_LATENCY)
     assert b.at[1] - start == pytest.approx(MEDIAN_LATENCY)
     assert a.at[0] - start == pytest.approx(MEDIAN_LATENCY), "the other way on the same connection"
 
@@ -112,7 +120,7 @@ def test_messages_from_both_ends_wait_until_the_connection_is_made() -> None:
     line.send(a, b, b"first", b"second")
     line.send(b, a, b"back")
     line.run()
-    assert [*a.at, *b.at] == pytest.approx([(1 + HANDSHAKE) * MEDIAN_LATENCY] * 3)
+    assert [*a.at, *b.at] == pytest.approx([(1 + HANDSHAKE_TRIPS) * MEDIAN_LATENCY] * 3)
 
 
 def test_through_a_cut_of_one_way_only_connections_that_stand_carry_something() -> None:
@@ -247,7 +255,7 @@ def test_after_a_restart_there_is_a_handshake_again() -> None:
         start = line.runtime.time
         line.send(sender, receiver, b"hello again")
         line.run()
-        assert receiver.at[-1] - start == pytest.approx((1 + HANDSHAKE) * MEDIAN_LATENCY)
+        assert receiver.at[-1] - start == pytest.approx((1 + HANDSHAKE_TRIPS) * MEDIAN_LATENCY)
 
 
 def test_equal_seeds_draw_equal_fates() -> None:
