@@ -8,16 +8,16 @@ Some code serves older members without testing their version:
 
 | For | What is done | Where |
 |---|---|---|
-| release 1 | An eviction is signed a second time, in the form that release 1 reads. | `smeg/local/admin/evicting.py` |
-| release 1 | New documents of admins use the document type REMOVE. | `smeg/documents/removes.py` |
-| releases 1, 2 | A record may lack a report of presence. | `smeg/membership/presence.py` |
-| release 2 | A reachability test that timed out too early is ignored. | `smeg/local/connectivity/dial_backs.py` |
-| release 3 | The winning setting is re-signed with the highest version. | `smeg/local/admin/setting_copies.py` |
-| release 3 | Merged tags are signed again. | `smeg/model/settings/tags.py` |
-| release 3 | The version vector of a setting is inferred. | `smeg/model/settings/setting_versions.py` |
-| release 3 | An exit node answers DNS queries to any address. | `smeg/host/packet_path.py` |
-| release 3 | An exit node's probe accepts answers from its DNS server. | `smeg/edges/underlay/exit_probe.py` |
-| release 4 | The eviction of a device is also published in an annex. | `smeg/local/admin/evicting_devices.py` |
+| release 0.1 | An eviction is also signed in the old format. | `smeg/local/admin/evicting.py` |
+| release 0.1 | New documents of admins use the document type REMOVE. | `smeg/documents/removes.py` |
+| releases 0.1, 1.1 | A record may lack a report of presence. | `smeg/membership/presence.py` |
+| release 1.1 | A reachability test that timed out too early is ignored. | `smeg/local/connectivity/dial_backs.py` |
+| release 1.2 | The winning setting is re-signed with the highest version. | `smeg/local/admin/setting_copies.py` |
+| release 1.2 | Merged tags are signed again. | `smeg/model/settings/tags.py` |
+| release 1.2 | The version vector of a setting is inferred. | `smeg/model/settings/setting_versions.py` |
+| release 1.2 | An exit node answers DNS queries to any address. | `smeg/host/packet_path.py` |
+| release 1.2 | An exit node's probe accepts answers from its DNS server. | `smeg/edges/underlay/exit_probe.py` |
+| release 1.3 | The eviction of a device is also published in an annex. | `smeg/local/admin/evicting_devices.py` |
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ Nodes drop unknown kinds, so a sender must not depend on a kind that the receive
 """
 MAX_VERSION = 65_535
 PROGRAM_VERSIONS = {1: "0.1.0", 5: "1.1.0", 6: "1.2.0"}
-"""The versions of releases 1 to 3, by their version of gossip. Later releases name their own in the record."""
+"""The versions of releases 0.1 to 1.2, by their version of gossip. Later releases name their own in the record."""
 
 
 class Since:
     """The first protocol version with each feature, and the fallback for members with a lower version."""
 
-    # Release 1 speaks version 1. Versions 2 to 4 were spoken between releases.
+    # Release 0.1 speaks version 1. Versions 2 to 4 were spoken between releases.
 
     CLOCK: Final = 2
     """Older members are not sent the time: `smeg/membership/repair_rounds.py`."""
@@ -55,7 +55,7 @@ class Since:
     EVICTION_ANSWERS: Final = 4
     """Older members are listed as unable to confirm an eviction: `smeg/paths/agreements/evictions.py`."""
 
-    # Release 2 speaks version 5.
+    # Release 1.1 speaks version 5.
 
     IDLE_EPOCHS: Final = 5
     """While a member is older, the leader starts a liveness round even when idle (`smeg/liveness/leader.py`), and no
@@ -66,7 +66,7 @@ class Since:
     """Older admins cannot sign for a new WireGuard key, and older members do not reach the address of the former key.
     `smeg/local/identity/key_rotation.py` says so."""
 
-    # Release 3 speaks version 6.
+    # Release 1.2 speaks version 6.
 
     END_TO_END: Final = 6
     """Older members have no tunnel through a relay, so the relay decrypts their packets: `smeg/paths/relays.py`,
@@ -79,7 +79,7 @@ class Since:
     PINGS: Final = 6
     """A dial-back to an older member includes no ping through the mesh: `smeg/local/connectivity/dial_backs.py`."""
 
-    # Release 4 speaks version 7.
+    # Release 1.3 speaks version 7.
 
     STATE_PARTS: Final = 7
     """Older members get the initial state as `FULL_STATE`, not in chunks: `smeg/membership/state_transfer.py`."""
@@ -104,7 +104,7 @@ class Since:
     drops the documents of ephemeral members: `smeg/membership/garbage_collection.py`,
     `smeg/membership/gc_driver.py`."""
 
-    # Release 5 speaks version 8.
+    # Release 1.4 speaks version 8.
 
     RETIRED_TOKENS: Final = 8
     """While a member is older, admins retire no tokens, and nobody drops the documents of retired ones, because that
@@ -122,7 +122,7 @@ class Since:
     DNS_RECORDS: Final = 8
     """Older members replicate the admins' DNS records, but do not serve them: `smeg/answers/names/dns_records.py`."""
 
-    # Release 6 speaks version 9.
+    # Release 1.5 speaks version 9.
 
     SPLIT_DNS_SERVERS: Final = 9
     """Older members ask only the first server of a split DNS domain, at port 53, and ignore the site of a server that

@@ -22,7 +22,7 @@ class ActorKind(StrEnum):
     METRICS = "metrics"
     HOSTS = "hosts"
     HOST = "exit"
-    """`status` and the metrics keep the name that this actor had in release 3."""
+    """`status` and the metrics keep the name that this actor had in release 1.2."""
     EXIT_DNS = "exit-dns"
     CONTAINER_DNS = "container-dns"
     RULES = "rules"

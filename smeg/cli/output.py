@@ -37,7 +37,7 @@ _PIPED_LABELS = {
     "points to": "leads to",
     "path mtu": "largest packet",
 }
-"""Outside a terminal, `show` and `why` keep the labels of release 6, because scripts may parse them."""
+"""Outside a terminal, `show` and `why` keep the labels of release 1.5, because scripts may parse them."""
 
 
 def sanitise(text: str) -> str:

@@ -1,6 +1,6 @@
 """Keeps `Config(...)` compatible with the order of positional arguments in every earlier release.
 
-Each release up to the fourth had another order. The signature has that of release 3, and all later fields are
+Each release up to the fourth had another order. The signature has that of release 1.2, and all later fields are
 keyword-only. The orders agree in the first five arguments, and the types of the next two tell them apart:
 
 | Release | Sixth argument | Seventh argument |

@@ -109,7 +109,8 @@ class InviteCertificate:
     uses: int
     grant: Grant
     term: int = 0
-    """The lifetime of the node certificates issued under this invite, in seconds. 0 in release 1, which renews none."""
+    """The lifetime of the node certificates issued under this invite, in seconds. 0 in release 0.1, which renews
+    none."""
 
 
 class FormerKey(Struct, frozen=True):
@@ -123,7 +124,7 @@ class FormerKey(Struct, frozen=True):
 
 
 class Renewal(Struct, frozen=True):
-    """Additional data in a renewed certificate. Release 1 ignores it."""
+    """Additional data in a renewed certificate. Release 0.1 ignores it."""
 
     at: int
     """When the renewed certificate was issued, in seconds since 1970."""
@@ -149,7 +150,8 @@ class NodeCertificate(Struct, frozen=True):
     when an admin renews one."""
     grant: Grant
     proof: bytes = b""
-    """The proof that the node holds its two X25519 keys: see `exchange_proofs`. Empty in certificates of release 1."""
+    """The proof that the node holds its two X25519 keys: see `exchange_proofs`. Empty in certificates of release
+    0.1."""
     renewal: Renewal | None = None
     """Set if an admin has renewed an earlier certificate of the node. Both have the same serial number."""
 
@@ -228,7 +230,7 @@ def new_countersignature(certificate: Document, by: bytes, at: int, seed: Secret
 
 
 def _read_proof(fields: Fields) -> bytes:
-    """Empty if the proof is malformed: release 1 accepts such a certificate, and members must agree."""
+    """Empty if the proof is malformed: release 0.1 accepts such a certificate, and members must agree."""
     try:
         pieces = [from_base64(text) for text in fields.texts("proof", PROOF_BYTES // KEY_BYTES, 2 * KEY_BYTES)]
     except (RemoteError, ValueError):
@@ -237,7 +239,8 @@ def _read_proof(fields: Fields) -> bytes:
 
 
 def _read_renewal(fields: Fields) -> Renewal | None:
-    """The data of a renewal. None if it is malformed: release 1 accepts such a certificate, and members must agree."""
+    """The data of a renewal. None if it is malformed: release 0.1 accepts such a certificate, and members must
+    agree."""
     try:
         at = fields.integer("renewed", 0, MAX_TIME)
         former = _read_former(fields)

@@ -32,7 +32,7 @@ SIGNATURE_BYTES = 64
 Entropy = Callable[[int], bytes]
 """A source of random bytes: `os.urandom` in production, a seeded generator in the simulator."""
 FROM_URL = bytes.maketrans(b"-_", b"+/")
-"""Translates URL-safe base64 to the standard alphabet. Scripts written for releases 1 and 2 may import it."""
+"""Translates URL-safe base64 to the standard alphabet. Scripts written for releases 0.1 and 1.1 may import it."""
 
 _P = 2**255 - 19
 _D = -121665 * pow(121666, -1, _P) % _P

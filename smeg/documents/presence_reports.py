@@ -1,7 +1,7 @@
 """Packs presence reports: once a month each member writes the date, and the members it sees, into its node record.
 
-With them, a mesh without an admin knows which members still exist (`smeg.membership.presence`). Releases 1 and 2 store
-and forward this field without reading it.
+With them, a mesh without an admin knows which members still exist (`smeg.membership.presence`). Releases 0.1 and 1.1
+store and forward this field without reading it.
 """
 
 from __future__ import annotations

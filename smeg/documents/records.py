@@ -78,7 +78,7 @@ class Record(Struct, frozen=True):
     earlier_holders: tuple[NodeKey, ...] = ()
     """Members that had this node's name before it. They keep the name in the DNS."""
     presence_report: bytes = b""
-    """A packed `PresenceReport`: the members that the node saw recently. Empty in releases 1 and 2."""
+    """A packed `PresenceReport`: the members that the node saw recently. Empty in releases 0.1 and 1.1."""
     relays: bool = True
     """Whether the node can relay packets between members without decrypting them, which needs CAP_NET_RAW."""
     ends: int = 0
@@ -86,7 +86,7 @@ class Record(Struct, frozen=True):
     tally: bytes = b""
     """Packed use counts of ephemeral invitations (`tallies.py`). Only a few peers have one."""
     version: str = ""
-    """The version of smegmesh. Empty in records of releases 1 to 3: see `smeg/answers/shared/versions.py`."""
+    """The version of smegmesh. Empty in records of releases 0.1 to 1.2: see `smeg/answers/shared/versions.py`."""
     diallable: bool = True
     """False if the node stays a peer although the others cannot dial it. It has no effect on the choice of relays,
     because older releases ignore it and have to derive the same relays."""

@@ -13,8 +13,8 @@
 | `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `lasting_key` |
 | `HistoryList` | These entries belong to the audit log of the mesh. | `history_list_key` |
 
-They share one format so that release 1, which knows only the first two, still stores and forwards the others: it reads
-them as evictions of nodes that do not exist (`remove_keys.py`). `admin_documents.py` signs them.
+They share one format so that release 0.1, which knows only the first two, still stores and forwards the others: it
+reads them as evictions of nodes that do not exist (`remove_keys.py`). `admin_documents.py` signs them.
 
 A new type needs a class here, a case in `_with_real_type`, a key in `remove_keys.py`, and a function that signs it.
 Replicas then store it without further changes, and the other actors find it in `MeshFacts.settings.documents`.
@@ -63,7 +63,7 @@ class Remove(Struct, frozen=True, kw_only=True):
     serial: int
     """In leaves and evictions, the highest certificate serial number that is revoked. Otherwise a version."""
     at: int = 0
-    """When it was signed, in seconds since 1970; 0 if that is not known, as in release 1."""
+    """When it was signed, in seconds since 1970; 0 if that is not known, as in release 0.1."""
 
     @property
     def hash(self) -> bytes:
@@ -116,7 +116,7 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
     staying: frozenset[bytes]
     """Key prefixes of the nodes that stay, although they used that invitation or the evicted node admitted them."""
     closed: bool
-    """Whether all other users of the invitation lose their membership. Release 1 ignores this."""
+    """Whether all other users of the invitation lose their membership. Release 0.1 ignores this."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
         return self.node if self.subject == self.node else lasting_key(self.subject, self.invite, signer)
@@ -175,7 +175,7 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
     part: int
     parts: int
     causal_context: CausalContext | None = None
-    """None if release 3 has signed it."""
+    """None if release 1.2 has signed it."""
 
     def __hash__(self) -> int:
         # `causal_context` is not hashable.

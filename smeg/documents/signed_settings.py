@@ -37,9 +37,9 @@ class Setting:
     at: int
     """When it was signed, in seconds since 1970."""
     tie_break: bytes
-    """The hash of its first document. Of two versions with one number, release 3 takes that with the greater hash."""
+    """The hash of its first document. Of two versions with one number, release 1.2 takes that with the greater hash."""
     causal_context: CausalContext | None = field(default=None, compare=False)
-    """The version vectors. None if release 3 has signed it."""
+    """The version vectors. None if release 1.2 has signed it."""
     key: bytes = b""
     """The key of its first document in the replica."""
     made_at: int = 0
@@ -58,7 +58,7 @@ def seal_setting(
     token: TokenSummary | None = None,
 ) -> list[Document]:
     """Sign a version of a setting. The value has at most `MAX_VALUE_BYTES` bytes. Without a `causal_context`, the
-    documents are those of release 3. With a `token`, they are garbage-collected along with that token."""
+    documents are those of release 1.2. With a `token`, they are garbage-collected along with that token."""
     chunks = [value[start : start + PART_BYTES] for start in range(0, max(1, len(value)), PART_BYTES)]
     documents = []
     for part, chunk in enumerate(chunks):
@@ -90,5 +90,5 @@ def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
 
 
 def newest(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
-    """The highest version of each setting, which is the one that release 3 uses."""
+    """The highest version of each setting, which is the one that release 1.2 uses."""
     return {name: settings[0] for name, settings in versions(documents).items()}

@@ -1,7 +1,7 @@
 """Serialises the causal context of a setting's version (`lineage` in the JSON): its version vector and its origin.
 
 A version is either a *change* made by an admin, or a *copy*, which a daemon re-signs under a higher number for release
-3. Release 3 neither writes nor reads the context. `smeg.model.settings.merged_state` uses it to pick the winner.
+1.2. Release 1.2 neither writes nor reads the context. `smeg.model.settings.merged_state` uses it to pick the winner.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class SettingChange(Struct, frozen=True):
     hash: bytes
     """The first 8 bytes of the hash of its first document."""
     is_legacy: bool = False
-    """Whether release 3 has signed it. Then `seen` is an estimate."""
+    """Whether release 1.2 has signed it. Then `seen` is an estimate."""
     admin: bytes = b""
     """The key of its admin. Only copies name it."""
 
@@ -48,7 +48,7 @@ class SettingChange(Struct, frozen=True):
 class CausalContext(Struct, frozen=True):
     seen: VersionVector = field(default_factory=dict)
     is_copy: bool = False
-    """Whether the version only repeats the current winner, for release 3."""
+    """Whether the version only repeats the current winner, for release 1.2."""
     original: SettingChange | None = None
     """The change that a copy repeats. None if the copy has an empty value, or the merged tags of several changes."""
     disputed: int = 0
@@ -87,7 +87,7 @@ def _seen_as_json(seen: VersionVector) -> list[dict[str, Any]]:
 
 
 def read_causal_context(content: object, version: int) -> CausalContext | None:
-    """Parse the context of the version with this number. None if it is missing or malformed: release 3 accepts the
+    """Parse the context of the version with this number. None if it is missing or malformed: release 1.2 accepts the
     document anyway, and members must agree. A vector may hold only lower numbers, so causality has no cycles."""
     if content is None:
         return None

@@ -151,7 +151,7 @@ def _redirect_queries(layout: Layout) -> Chains:
     if layout.is_exit:
         # The daemon would query this host's resolvers, possibly bypassing the exit node that this host uses.
         rules.append("saddr @exit_devices accept" if layout.ipv4_uses_exit else "")
-        # Nodes of release 3 that use this exit node send their DNS queries to any address.
+        # Nodes of release 1.2 that use this exit node send their DNS queries to any address.
         rules += [f"ip daddr {subnet} accept" for _, _, subnet in layout.mapped_subnets()]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
         rules += [
@@ -354,7 +354,7 @@ def _skip_device_nat(mesh: MeshOnHost) -> str:
 
 
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
-    """Masquerade devices only towards nodes of release 3, and clients from `export --static` always."""
+    """Masquerade devices only towards nodes of release 1.2, and clients from `export --static` always."""
     passing = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
     routed_devices, needs_nat = (
         ", ".join(map(str, collapsed(each, 4))) for each in (mesh.routed_devices, mesh.needs_nat)

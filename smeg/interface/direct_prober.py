@@ -34,7 +34,7 @@ class DirectProber:
     def update(self, now: float) -> None:
         """Probe the `sought` members, and those on TCP that answer by UDP again."""
         planner = self._planner
-        # A member that has initiated TCP probes this node. Up to release 4, its probes do not identify their sender.
+        # A member that has initiated TCP probes this node. Up to release 1.3, its probes do not identify their sender.
         serving = planner.wireguard_keys(planner.tcp.accepted).values()
         targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(serving, ())
         for key, wireguard in planner.wireguard_keys(self.sought() | self._udp.answering_by_udp).items():

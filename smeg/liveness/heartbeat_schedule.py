@@ -73,7 +73,7 @@ class HeartbeatSchedule:
         """Return the observers that get the due heartbeat at once, and schedule the second half and the next heartbeat.
         The clients of this peer are left to `take_client_turn`."""
         self._note_contents((digests, ceil(lag)), now)
-        # Observers that run release 1 expect every heartbeat.
+        # Observers that run release 0.1 expect every heartbeat.
         is_quiet = now > self._to_all_until and not self._recipients.members.has_release_1_member
         planned = max(now, self.next_at or now)
         planned += self._shift(planned)

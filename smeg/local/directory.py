@@ -166,7 +166,7 @@ class MemberDirectory:
         return {name for each in records for name in (each.name, each.profile.alias)} | self.former_members.names()
 
     def outdated(self) -> list[str]:
-        """The names of members that run release 1 or 2, which drop a member when its certificate expires."""
+        """The names of members that run release 0.1 or 1.1, which drop a member when its certificate expires."""
         return [member.record.name for member in self.members.values() if not member.record.presence_report]
 
     def is_time_limited(self, certified: CertifiedNode) -> bool:

@@ -83,7 +83,7 @@ class SettingSigner:
         return self._sign(state.name, self._next_number(state, copy_of=original), value, causal_context)
 
     def sign_merge(self, state: MergedState, value: bytes) -> SignedVersion:
-        """Sign the merged value of the concurrent versions. Only release 3 reads it."""
+        """Sign the merged value of the concurrent versions. Only release 1.2 reads it."""
         causal_context = CausalContext(seen_in(state.versions), is_copy=True)
         return self._sign(state.name, self._next_number(state), value, causal_context)
 

@@ -4,8 +4,8 @@ The state fills many payloads, and a partial state is misleading: a node seems t
 arrives, and an IPv4 address seems to be free. So the sender puts the current members first, and numbers each payload
 (`PartHeader`). The receiver uses these members at once, and holds all others back until it has everything.
 
-Releases 1 to 3 do not number the parts, and send removals after all records. From their state only the sender itself is
-used at once, and the other members after the removals.
+Releases 0.1 to 1.2 do not number the parts, and send removals after all records. From their state only the sender
+itself is used at once, and the other members after the removals.
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ class StateTransfer:
             self._note_progress(now)
 
     def may_contain_former_members(self, part: PartHeader | None) -> bool:
-        """Whether a part may have records of nodes that are not members. `part` is None for releases 1 to 3."""
+        """Whether a part may have records of nodes that are not members. `part` is None for releases 0.1 to 1.2."""
         return self.initial_sync.is_awaited and (part is None or part.index >= part.of_members)
 
     def pop_early(self, sender: bytes, part: PartHeader) -> list[bytes]:
@@ -167,7 +167,7 @@ class StateTransfer:
             self.completed()
 
     def add_unnumbered(self, sender: bytes, size: int, has_annexes: bool, now: float) -> bool:
-        """Record a payload of `size` bytes from releases 1 to 3. Returns whether the caller must send the sender a
+        """Record a payload of `size` bytes from releases 0.1 to 1.2. Returns whether the caller must send the sender a
         request, because only the response will mark the end of the state."""
         if self.initial_sync is InitialSync.COMPLETE:
             return False

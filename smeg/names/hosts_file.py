@@ -8,7 +8,7 @@ Other tools sort the file, remove its comments, and join or split its lines. So 
 by its comment, or by an address in one of this node's meshes together with a name in their zone, or because this daemon
 has written that name with that address. Everything else in the file belongs to others and stays as it is.
 
-Releases 1 and 2 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
+Releases 0.1 and 1.1 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ def access_denied_warning(members: list[str], server: str, port: int) -> str:
 
 
 def old_version_warnings(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterator[str]:
-    """A warning for each split DNS domain with options that members of release 5 ignore."""
+    """A warning for each split DNS domain with options that members of release 1.4 ignore."""
     if not (with_options := [name for name in names if name.forwarding != Forwarding()]):
         return
     records = (member.record for member in facts.members.values())

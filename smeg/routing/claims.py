@@ -8,8 +8,8 @@ If a competitor has published the same claim, the newer claim yields (`smeg/mode
 | its claim is tentative: just made, or made before it had all documents of the mesh | yields |
 | a competitor publishes a greater age for the claim | yields |
 | it is the holder | keeps the claim |
-| the holder is of release 3, which never yields to a higher key | yields |
-| another competitor is the holder, which happens only while a node runs release 3 | yields after `YIELD_TIMEOUT` |
+| the holder is of release 1.2, which never yields to a higher key | yields |
+| another competitor is the holder, which happens only while a node runs release 1.2 | yields after `YIELD_TIMEOUT` |
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Finds the IPv4 destinations at members of release 3, which do not know the addresses of devices (such as phones).
+"""Finds the IPv4 destinations at members of release 1.2, which do not know the addresses of devices (such as phones).
 
 A device's peer masquerades its packets to these destinations.
 """
@@ -23,7 +23,7 @@ class LegacyDestinations:
         self._members = Members()
         self._addresses: Mapping[NodeKey, IPv6Network] = {}
         self._legacy: dict[NodeKey, IPv6Network] = {}
-        """The IPv4 address of each member of release 3 that has one."""
+        """The IPv4 address of each member of release 1.2 that has one."""
         self._routes: Sequence[Route] = ()
         self.networks: tuple[IPv4Network, ...] = ()
 

@@ -97,7 +97,7 @@ class Access:
         return result
 
     def _resolve(self, name: str) -> None:
-        """Cache the bitmap of a name. Iterative, because release 3 has signed groups nested hundreds deep."""
+        """Cache the bitmap of a name. Iterative, because release 1.2 has signed groups nested hundreds deep."""
         pending = [(name, False)]
         while pending:
             name, is_ready = pending.pop()

@@ -219,7 +219,7 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
 
 
 def _tags_in_other_spellings(access: Access, rules: Rules) -> Diagnostics:
-    """Release 3 signed non-ASCII tags without normalising them. Such a tag matches only after it is granted again."""
+    """Release 1.2 signed non-ASCII tags without normalising them. Such a tag matches only after it is granted again."""
     found: Diagnostics = []
     for entity in access.entities:
         for tag in {label_or_text(each) for each in entity.tags} - entity.tags:

@@ -82,7 +82,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
             result = ask(EXIT_CHECK({}))
         except LocalError as error:
             if error.problem.code == "unknown-command":
-                break  # A daemon of release 3 has no such check.
+                break  # A daemon of release 1.2 has no such check.
             if error.problem.code != "timeout":
                 raise
             result = {"works": False, "problem": problem_row(_NOT_IN_TIME), "notes": []}
@@ -92,7 +92,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
 
 
 def _check_daemon_supports(exit_list: ExitList, option: str) -> None:
-    """Raises `LocalError` for a daemon of release 3, which would ignore the option."""
+    """Raises `LocalError` for a daemon of release 1.2, which would ignore the option."""
     if "paused_until" not in exit_list:
         message = f"the running smeg-node is too old for {option}"
         raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")

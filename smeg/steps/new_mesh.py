@@ -22,7 +22,7 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
     try:
         sign_ipv4_range(ask, mesh_id, ipv4 or _unused_range(mesh_id))
     except LocalError as error:
-        # A daemon of release 1 or 2 has no IPv4, but it has created the mesh.
+        # A daemon of release 0.1 or 1.1 has no IPv4, but it has created the mesh.
         if ipv4 or error.problem.code != "unknown-command":
             raise
     return created

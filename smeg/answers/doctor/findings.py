@@ -54,7 +54,7 @@ class DaemonFacts(Struct, frozen=True):
     meshes: Mapping[str, str] = field(default_factory=dict)
     """The id of each mesh, by the name of its interface."""
     rights: DaemonPrivileges | None = None
-    """The daemon's user and capabilities. None for release 4 and older."""
+    """The daemon's user and capabilities. None for release 1.3 and older."""
     wireguard_versions: tuple[str, ...] = ()
     """The versions of its running wireguard-go processes."""
     lan_only_warnings: tuple[tuple[str, str], ...] = ()

@@ -87,7 +87,7 @@ class DeviceFiles:
     def _missing_routes(self, peer: NodeKey, file: FileInputs) -> list[Network]:
         """The networks that a new file with the same options would have, and that this file lacks."""
         wanted, endpoints = self._always_routed(peer), file.endpoint_addresses
-        if file.options is None:  # Release 4 has issued the file.
+        if file.options is None:  # Release 1.3 has issued the file.
             wanted += self._unmapped_subnets
             endpoints = tuple(endpoint.host for endpoint in self._view.table[peer].record.wireguard)
         elif RANGES not in file.options.networks:

@@ -142,7 +142,7 @@ def remove(settings: CliSettings, name: str) -> None:
     """
     response: RemovedSignIns = _api(settings).request("DELETE", f"/web/sign-ins/{quote(name, safe='')}")
     show_done(settings, response, f"signed out: {_names(response['ended'])}")
-    # A smeg-api of release 6 does not send this field.
+    # A smeg-api of release 1.5 does not send this field.
     if unchecked := response.get("unchecked"):
         names = _names(unchecked)
         report("warning", f"smeg-node did not say whether these sign-ins belong to the same machine: {names}")

@@ -244,7 +244,7 @@ def _profile(value: object) -> NodeProfile:
 
 
 def _contact_fields(contact: Contact) -> dict[str, object]:
-    """The fields that `_contact` reads. Release 2 ignores `found`."""
+    """The fields that `_contact` reads. Release 1.1 ignores `found`."""
     endpoints = [{"host": endpoint.host, "port": endpoint.port} for endpoint in contact.endpoints]
     found = {"found": {"host": contact.found.host, "port": contact.found.port}} if contact.found is not None else {}
     return {"curve": base64(contact.curve), "endpoints": endpoints, **found}

@@ -55,8 +55,8 @@ class SysctlManager:
         self._file_in_memory = Path(memory, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
         self._on_change = changed
         self._former, self._has_borrowed = self._load()
-        """The former values of the changed sysctls, in order of change, and whether `_BORROWED` was written. Release 4
-        wrote 1, so without this flag a 1 need not be the owner's."""
+        """The former values of the changed sysctls, in order of change, and whether `_BORROWED` was written. Release
+        1.3 wrote 1, so without this flag a 1 need not be the owner's."""
         self._saved = dict(self._former), self._has_borrowed
         self._wanted: Sysctls = {}
 

@@ -36,7 +36,8 @@ class Tables:
         self._successors: dict[str, str] = {}
         """For the table of each interface from before a key rotation, the table that has replaced it."""
         self._migrated: set[str] | None = None
-        """The interfaces whose tables from releases 1 to 3 have been removed. None until the first successful load."""
+        """The interfaces whose tables from releases 0.1 to 1.2 have been removed. None until the first successful
+        load."""
 
     def close(self) -> None:
         self.owned.close()
@@ -50,7 +51,7 @@ class Tables:
         return bool(self._can_rewrite)
 
     def ensure_packet_path(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
-        """Load or remove the main table. The same transaction removes the tables of releases 1 to 3."""
+        """Load or remove the main table. The same transaction removes the tables of releases 0.1 to 1.2."""
         is_first = self._migrated is None
         new = set(interfaces) - (self._migrated or set())
         error = self._ensure(TABLE, wanted, _legacy_removals(new, of_host=is_first))
@@ -151,7 +152,8 @@ def remove_exit_chains() -> str:
 
 
 def _legacy_removals(interfaces: Iterable[str], of_host: bool) -> str:
-    """An `nft` script that removes the tables of releases 1 to 3, except those that are named like a mesh interface."""
+    """An `nft` script that removes the tables of releases 0.1 to 1.2, except those that are named like a mesh
+    interface."""
     tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
     if of_host:
         tables += [("inet", name) for name in sorted({_EXIT_OF_RELEASE_3, _OFFER_OF_RELEASE_3} - mesh_interfaces())]

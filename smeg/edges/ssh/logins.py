@@ -7,7 +7,7 @@ Each member has a file `~/.ssh/smegmesh/NODE-ID` in the home of the user who ran
     # identityfile ~/.ssh/servers
     NODE-ID ssh-ed25519 AAAA…
 
-The first line has the destination and sshd's port. Files from release 5 have no further comments. The daemon cannot
+The first line has the destination and sshd's port. Files from release 1.4 have no further comments. The daemon cannot
 write there, and the file is only ever accessed as its owner, even under `sudo`.
 """
 
@@ -146,7 +146,7 @@ def log_in_to_member(
         if has_saved_key:
             options += as_options([Setting("userknownhostsfile", _path(account, node).replace("%", "%%"))])
             options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
-        # Release 5 let ssh store host keys under the address. An alias would hide a change of such a key.
+        # Release 1.4 let ssh store host keys under the address. An alias would hide a change of such a key.
         if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):
             options.append(f"-oHostKeyAlias={node}")
         users = [value for keyword, value in settings if keyword == "user"]

@@ -2,7 +2,7 @@
 
 1. A route lookup must show that packets for the exit node enter a mesh interface.
 2. For each IP version, a query for `localhost` and a TCP connection go to port 53 of `ANY_DNS_SERVER`. The exit node's
-   daemon intercepts both, and responds with its node id. Release 3 instead forwards them to its own DNS server, if it
+   daemon intercepts both, and responds with its node id. Release 1.2 instead forwards them to its own DNS server, if it
    has one for that IP version.
 3. If another VPN's policy routing diverts this host's DNS servers from the exit node, those servers must respond.
 4. A PTR query for 127.0.0.1, which every DNS server can answer (RFC 6303), tests the exit node's upstream servers.
@@ -89,7 +89,7 @@ class ExitProbe:
                 raise LocalError(NO_ANSWER, "another exit node still gets the traffic of this host", _SEE_STATUS)
         if len(silent) == len(targets):
             raise LocalError(NO_ANSWER, "nothing answers through the exit node", _SEE_STATUS)
-        # With several exit nodes, the IPv6 query may reach one of release 3, which may not respond.
+        # With several exit nodes, the IPv6 query may reach one of release 1.2, which may not respond.
         if silent and (len(self._exits) == 1 or silent[0].address.version == 4):
             message = f"IPv{silent[0].address.version} gets no answer through the exit node"
             raise LocalError(NO_ANSWER, message, _SEE_STATUS)

@@ -108,7 +108,7 @@ def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: b
 
 
 def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
-    """The admin's certificate, and the eviction in two formats: that of release 1, and `LastingEviction`."""
+    """The admin's certificate, and the eviction in two formats: that of release 0.1, and `LastingEviction`."""
     admin, seed = context.authority.admin()
     target = effects.target
     if len(effects.kept) > MAX_LIST_ENTRIES:
@@ -132,7 +132,7 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
-    """An earlier eviction of this node in the format of release 1 only, which the new one would overwrite."""
+    """An earlier eviction of this node in the format of release 0.1 only, which the new one would overwrite."""
     earlier = directory.facts.settings.documents.get(node)
     lasting = {each.invite for each in directory.documents(LastingEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in lasting else None

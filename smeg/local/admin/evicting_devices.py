@@ -1,7 +1,7 @@
 """Signs an admin's eviction of a device, which may belong to any peer.
 
 It is published in two formats (`smeg/model/devices/evictions.py`): as a mesh-wide setting, which outlasts the admin's
-membership, and in an annex of the admin's node, which is all that release 4 and older read.
+membership, and in an annex of the admin's node, which is all that release 1.3 and older read.
 """
 
 from __future__ import annotations

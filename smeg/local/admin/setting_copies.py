@@ -1,9 +1,9 @@
 """Re-signs the winning version of a mesh-wide setting when it does not have the highest version number.
 
-Current releases merge concurrent versions by version vectors, but release 3 takes the highest number. So an admin signs
-a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after concurrent
-changes, and after a rollback. The copy also records which concurrent changes were dated in the future, so that members
-with different clocks pick the same winner. A change that has lost is reported in `status`.
+Current releases merge concurrent versions by version vectors, but release 1.2 takes the highest number. So an admin
+signs a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after
+concurrent changes, and after a rollback. The copy also records which concurrent changes were dated in the future, so
+that members with different clocks pick the same winner. A change that has lost is reported in `status`.
 """
 
 from __future__ import annotations

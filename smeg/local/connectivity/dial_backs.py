@@ -40,7 +40,7 @@ RESULT_BYTES = 3
 empty if the test was not possible.
 
 If the node was reached at an address that it does not publish, the 4 or 16 bytes of the address follow. Nodes of
-release 2 ignore such a result.
+release 1.1 ignore such a result.
 """
 INCONCLUSIVE_BYTES = 1
 """An inconclusive result has only the `outside` byte. Releases up to 6 treat it as an empty result."""
@@ -142,7 +142,7 @@ class Round:
         if len(result) < RESULT_BYTES:
             return
         tcp, udp, outside = map(bool, result[:RESULT_BYTES])
-        # Release 2 gives up after 2 s. On a slow link, no handshake can be complete by then.
+        # Release 1.1 gives up after 2 s. On a slow link, no handshake can be complete by then.
         gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.rtt.smoothed
         if not gave_up_early:
             address = seen_address(result[RESULT_BYTES:])

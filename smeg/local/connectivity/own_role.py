@@ -11,7 +11,7 @@ row applies:
 | otherwise | client | endpoints for later tests, and the failed protocols |
 
 Other members accept the published role, with one exception (`smeg/model/membership/members.py`): while the mesh has no
-other peer, or has a node of release 1, a client counts as a peer if its certificate allows that.
+other peer, or has a node of release 0.1, a client counts as a peer if its certificate allows that.
 """
 
 from __future__ import annotations

@@ -63,7 +63,7 @@ def _expiry_text(expires: int, wall: int) -> str:
 
 
 def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, outdated: Collection[str]) -> Problem:
-    """Times are in Unix seconds. `outdated` are the names of members that run release 1 or 2."""
+    """Times are in Unix seconds. `outdated` are the names of members that run release 0.1 or 1.1."""
     end = _expiry_text(expires, wall)
     if time_limited:
         return MEMBERSHIP_ENDING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)

@@ -1,7 +1,7 @@
 """Breaks the tie when two members publish the same IPv4 host number, or the same mapped subnet (`range`).
 
 During such a conflict, each member publishes in an annex for how many seconds it has held its *claim*. These are
-durations, so no two clocks are compared. The longer one wins, then the lower key. Release 3 compares only keys. While
+durations, so no two clocks are compared. The longer one wins, then the lower key. Release 1.2 compares only keys. While
 any member runs it, all members do the same, and the durations only tell the two claimants which of them must yield
 (`smeg/routing/claims.py`).
 

@@ -1,7 +1,7 @@
 """Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
 The device's peer publishes them in one annex per device, so that the list of all its devices (`static_clients.py`)
-keeps the format of release 3. A device from `export --static` has no details. *File* means the device's WireGuard
+keeps the format of release 1.2. A device from `export --static` has no details. *File* means the device's WireGuard
 config file, and *spare* its backup peer, for which it has a second file.
 """
 
@@ -42,7 +42,7 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     """A disabled device keeps its name and its addresses, but no peer has a tunnel for it."""
     withheld_spare: bytes = b""
     """While the device is disabled, `spare_wireguard` is empty and its value is kept here. So the backup peer drops the
-    device even if it runs release 4, which does not know `disabled`."""
+    device even if it runs release 1.3, which does not know `disabled`."""
     typed_name: str = ""
     """The name as the user wrote it, if that differs from its DNS label."""
 

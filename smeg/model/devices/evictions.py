@@ -2,8 +2,8 @@
 
 - A setting of the mesh has the WireGuard key of the device in its name. Like all documents of admins, the setting stays
   in force after its admin has left.
-- An annex of the admin's node lists the keys. Release 4 and older write and read only this form. The annex contains the
-  admin's certificate and signature, and ends with the membership of the node that publishes it.
+- An annex of the admin's node lists the keys. Release 1.3 and older write and read only this form. The annex contains
+  the admin's certificate and signature, and ends with the membership of the node that publishes it.
 
 Every member drops an evicted device, even if the device's own peer does not.
 """
@@ -56,7 +56,7 @@ def setting_value(name: str, reason: str) -> bytes:
 
 
 def name_and_reason(value: bytes) -> tuple[str, str]:
-    """Each is empty if the value of the setting does not have it, as in release 5."""
+    """Each is empty if the value of the setting does not have it, as in release 1.4."""
     match = _VALUE.fullmatch(value.decode(errors="replace"))
     if match is None:
         return "", ""

@@ -156,7 +156,7 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
 
 def valid_listing(mesh: str, claims: Sequence[Listing]) -> Listing | None:
     """The valid listing among those of one key. Of several, it is the only one with a proof of its peer (`proofs.py`),
-    or else none. If all are from `export --static`, the first one wins, as in release 3."""
+    or else none. If all are from `export --static`, the first one wins, as in release 1.2."""
     if len(claims) == 1 or all(client.details is None for _, client in claims):
         return claims[0]
     proven = [

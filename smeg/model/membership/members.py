@@ -193,8 +193,8 @@ class Members(Mapping[NodeKey, Member]):
         A member that may be a peer can say in its record that it is a client. It then counts as a client, with two
         exceptions:
 
-        1. While a node of release 1 is a member, all such members count as peers. Release 1 treats them as peers, and
-           the roles decide which nodes monitor each other and which ones relay.
+        1. While a node of release 0.1 is a member, all such members count as peers. Release 0.1 treats them as peers,
+           and the roles decide which nodes monitor each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
         as_clients, keys = self._obeys_declared_clients, self._declared_clients
@@ -243,7 +243,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def has_release_1_member(self) -> bool:
-        """Whether any member runs release 1, which supports less of the gossip protocol."""
+        """Whether any member runs release 0.1, which supports less of the gossip protocol."""
         return self._oldest_protocol < Since.ROLES_AND_OBSERVERS
 
     @property

@@ -44,7 +44,7 @@ class LocalShares:
 
     @with_former_keyword("asked", "text")
     def unshared(self, text: str | Mapping[str, object]) -> LocalShares:
-        """The settings without this network. Callers written for release 3 pass the whole `unshare` request. Raises
+        """The settings without this network. Callers written for release 1.2 pass the whole `unshare` request. Raises
         `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(text if isinstance(text, str) else str(text.get("network", "")))
         self.check_is_shared(network)

@@ -47,7 +47,7 @@ class DnsServer(Struct, frozen=True):
 
 
 class Forwarding(Struct, frozen=True):
-    """The options of a split DNS domain that release 5 does not know. `forwardings.py` stores them."""
+    """The options of a split DNS domain that release 1.4 does not know. `forwardings.py` stores them."""
 
     port: int = DNS_PORT
     """The port of the first server."""

@@ -1,6 +1,6 @@
 """Serialises the ports, second servers and sites of split DNS domains (*forwardings*), as compressed JSON.
 
-They have their own mesh-wide setting, apart from the DNS records (`name_merging.py`), because an admin on release 5
+They have their own mesh-wide setting, apart from the DNS records (`name_merging.py`), because an admin on release 1.4
 would drop them with every change. That release forwards this setting unread, and keeps the change id of each *decision*
 (the latest write to a name). So each entry here refers to its decision, and lapses when any admin writes that name
 again. Entries are immutable, so concurrent versions merge by set union.

@@ -1,6 +1,6 @@
 """Merges the versions of a mesh-wide setting: a multi-value register (CRDT) with a last-writer-wins tie-break.
 
-1. Only *changes* by admins compete. A *copy*, which a daemon re-signs for release 3, stands for its original change.
+1. Only *changes* by admins compete. A *copy*, which a daemon re-signs for release 1.2, stands for its original change.
 2. A *trial* (a commit-confirmed change) that has timed out is ignored, as if it had never been signed.
 3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
 4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses.
@@ -93,7 +93,7 @@ class MergedState:
             if known is None or known.change.at < change.at:
                 found[change.id] = ChangeVersion(change, version.setting)
             elif change.is_legacy:
-                # The vector of a release 3 change is an estimate. Join it with the estimate in the copy.
+                # The vector of a release 1.2 change is an estimate. Join it with the estimate in the copy.
                 seen = highest([*known.change.seen.items(), *change.seen.items()])
                 found[change.id] = replace(known, change=replace(known.change, seen=seen))
         return found
@@ -167,7 +167,7 @@ class MergedState:
 
     @property
     def is_legacy_compatible(self) -> bool:
-        """Whether the highest number is that of the winner alone. Release 3 then comes to the same result."""
+        """Whether the highest number is that of the winner alone. Release 1.2 then comes to the same result."""
         highest_versions = [each for each in self.versions if each.number == self.highest_number]
         if self.winner is None:
             return not any(each.setting.value for each in highest_versions)

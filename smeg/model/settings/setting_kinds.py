@@ -42,7 +42,7 @@ class MergePolicy(Enum):
     """How concurrent changes of a setting are merged."""
 
     LATEST_WINS = auto()
-    """Last writer wins. Members check the timestamps, and an admin signs a copy of the winner for release 3."""
+    """Last writer wins. Members check the timestamps, and an admin signs a copy of the winner for release 1.2."""
     ITEM_BY_ITEM = auto()
     """Each member merges the concurrent versions when it reads the setting."""
     ANY_VERSION = auto()
@@ -69,7 +69,7 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     """The name of the setting. If it ends with a colon, it is the common prefix of many settings' names."""
     merge: MergePolicy
     merged_for_release_3: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
-    """Returns the values that an admin has to sign, because release 3 reads this kind but does not merge it."""
+    """Returns the values that an admin has to sign, because release 1.2 reads this kind but does not merge it."""
     conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
     """Tells admins in `status` that a change has lost. None if no change can lose."""
     event: str

@@ -12,11 +12,11 @@ is read as two things:
 | The version | stands for |
 |---|---|
 | was signed on an admin's command | a new change |
-| is a *copy*, which a daemon signs to give the winner the highest number for release 3 | the original change |
+| is a *copy*, which a daemon signs to give the winner the highest number for release 1.2 | the original change |
 | is a copy of a change that the removal of an admin has undone | nothing: it is *void* |
 | is a copy with an empty value, or with the merged tags of several changes | nothing |
-| is from release 3, and rolls back a trial | the change whose value it restores, like a copy |
-| is any other version from release 3 | a new change, with an estimated version vector |
+| is from release 1.2, and rolls back a trial | the change whose value it restores, like a copy |
+| is any other version from release 1.2 | a new change, with an estimated version vector |
 
 An example with the admins Ann and Bob, who are partitioned after the first line:
 
@@ -31,7 +31,7 @@ An example with the admins Ann and Bob, who are partitioned after the first line
 Bob 3 supersedes Bob 2, and so also its copy. No change has seen Ann 2, so Ann 2 stays concurrent, and is reported as
 lost. If the copy counted as a change, it would hide that loss and compete with Bob 3.
 
-Release 3 writes no `causal_context`, so two things are estimated for its versions:
+Release 1.2 writes no `causal_context`, so two things are estimated for its versions:
 
 1. The vector (`_legacy_change`): the admin's earlier numbers, and all versions with lower numbers. If the admin also
    signed the preceding number or a later one, it may have been partitioned. Then the vector omits the versions that
@@ -79,7 +79,7 @@ class Version(Struct, frozen=True):
 def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]) -> list[Version]:
     """`settings` are the versions of one setting, the highest number first. The result has the same order."""
     versions: list[Version] = []
-    # If all versions are from release 3, keep its ordering: there may be no admin online to sign a copy.
+    # If all versions are from release 1.2, keep its ordering: there may be no admin online to sign a copy.
     is_mixed = any(each.causal_context is not None for each in settings)
     for setting in reversed(settings):
         causal_context = setting.causal_context
@@ -121,7 +121,7 @@ def _original(setting: Setting, seen: VersionVector) -> SettingChange:
 def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Collection[AdminChange]) -> bool:
     """Whether the removal of an admin has undone this change, of which only a copy may be left.
 
-    An admin's later versions replace its earlier ones, and release 3 does not list those as still valid. But only the
+    An admin's later versions replace its earlier ones, and release 1.2 does not list those as still valid. But only the
     last things that an admin did can be undone. So the change is also valid if a later one of that admin is.
     """
     of_its_admin = [each for each in removals if _admin_key(each.admin) == original.admin]
@@ -137,7 +137,7 @@ def _admin_key(certificate: bytes) -> bytes:
     return parse(certificate)[1].signer("key")
 
 
-# Versions of release 3.
+# Versions of release 1.2.
 
 
 def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:

@@ -2,7 +2,7 @@
 
 A version lists the granted tags (`given`) and tombstones for the revoked ones (`taken`). For each tag it names the
 changes that last granted or revoked it (*decisions*), unless that is the version itself. A decision stays until an
-admin who has seen it overwrites it. Release 3 reads only the granted tags, and its versions count as granting each
+admin who has seen it overwrites it. Release 1.2 reads only the granted tags, and its versions count as granting each
 anew.
 
 `admission_id` (`entrance` in the JSON) ties the tags to one membership. It is the hash of the member's invitation, if
@@ -79,7 +79,7 @@ def signed_tags(value: bytes) -> frozenset[str]:
 def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> MergedTags | None:
     """Merge the concurrent versions. None if none of them is about this membership."""
     if all(each.change.is_legacy for each in concurrent):
-        # Follow release 3, which uses only the winner: there may be no admin online to sign a merge for it.
+        # Follow release 1.2, which uses only the winner: there may be no admin online to sign a merge for it.
         concurrent = concurrent[:1]
     contents = ((each.change, _content(each.setting.value, admission_id)) for each in concurrent)
     versions = [(change, _read(change, content)) for change, content in contents if content is not None]

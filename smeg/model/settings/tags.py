@@ -107,7 +107,7 @@ def parse_tags(tags: Iterable[object]) -> frozenset[str]:
 def apply_change(before: Iterable[str], named: frozenset[str], revoke: bool) -> frozenset[str]:
     """A member's tags after `named` ones are granted or revoked. Raises `LocalError`.
 
-    Release 3 signed tags beyond ASCII as they were typed, and no rule matches those. Naming one removes its old
+    Release 1.2 signed tags beyond ASCII as they were typed, and no rule matches those. Naming one removes its old
     spelling.
     """
     others = frozenset(tag for tag in before if label_or_text(tag) not in named)
@@ -161,7 +161,7 @@ def overruled(member: Member, state: MergedState) -> frozenset[str]:
 
 
 def value_for_release_3(member: Member, state: MergedState) -> bytes | None:
-    """The value that an admin has to sign so that release 3 finds the right tags. None if it does already."""
+    """The value that an admin has to sign so that release 1.2 finds the right tags. None if it does already."""
     admission_id = member.certified.joined_with
     found = merge(state.concurrent, admission_id)
     if read_tags(state.settings[0].value, admission_id) == (found.tags if found is not None else None):

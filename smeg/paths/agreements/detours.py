@@ -201,7 +201,7 @@ class Detours:
         detour = self._detours.get(message.author)
         if detour is None:
             return
-        # Up to release 6, the end with the lower key may wait for a reply to its own request before it agrees. So its
+        # Up to release 1.5, the end with the lower key may wait for a reply to its own request before it agrees. So its
         # agreement counts even after the timeout.
         request = detour.last_request if message.author < self._context.own else detour.pending
         if request is not None and request.number == message.number:

@@ -37,7 +37,7 @@ class MemberLogins:
         self._ports = ports
         self.zone = _zone_of(own, listed)
         self._names: Mapping[str, str] = {}
-        # A daemon of release 4 cannot list the DNS records. Then no name is known to be unambiguous.
+        # A daemon of release 1.3 cannot list the DNS records. Then no name is known to be unambiguous.
         with suppress(SmegError):
             self._names = unambiguous_names(listed, own.ask(LIST_NAMES({"mesh": self._mesh}))["names"], self.zone)
 
