@@ -10,7 +10,7 @@ from smeg.clock_check import EARLIEST, check_clock, utc_time
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh
-from smeg.model.devices.static_clients import with_client
+from smeg.model.devices.device_list import with_device
 from tests.helpers.builders import VERIFIER, WALL, secret
 
 KEYS = (secret("identity"), secret("curve"), secret("wireguard"))
@@ -23,7 +23,7 @@ def refused(wall: int) -> list[str]:
     attempts = (
         lambda: create_mesh("home", *KEYS, "smeg-home", 1, bytes, wall),
         lambda: Authority(stored, VERIFIER, bytes, lambda: wall).invite({}, ()),
-        lambda: with_client((), "phone", phone, wall, WALL),
+        lambda: with_device((), "phone", phone, wall, WALL),
     )
     codes = []
     for attempt in attempts:

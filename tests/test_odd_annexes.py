@@ -12,7 +12,7 @@ import pytest
 
 from smeg.documents.annex_readers import READERS
 from smeg.model.settings.tag_merging import write_tags
-from smeg.model.settings.tags import of_member
+from smeg.model.settings.tags import member_setting_name
 from smeg.rules.signed_rules import unpack
 from smeg.untrusted_json import MAX_DEPTH, parse_json
 from tests.helpers.odd_annexes import RULES, MeshWithLiar, odd_bodies
@@ -108,7 +108,7 @@ def test_no_odd_setting_of_an_admin_harms_anybody() -> None:
         mesh.sign_rules(content)
         mesh.ask_everything()
     for value in odd_bodies(write_tags(["web"], None, taken=["db"], earlier={"web": [["00", 1]]})):
-        mesh.sign_setting(of_member(mesh.liar.key), value)
+        mesh.sign_setting(member_setting_name(mesh.liar.key), value)
         mesh.ask_everything()
     for value in odd_bodies(b"10.20.0.0/16"):
         mesh.sign_setting("ipv4", value)

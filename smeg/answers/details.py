@@ -46,7 +46,7 @@ def _of_host(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details
         (device,) = (row for row in devices if row["address"] == address)
         return {**result, "ipv4": device["ipv4"], "device": device}
     (member,) = member_rows(view, dashboard.node, (view.state_of(key),), now, wall, only=key, names=dns_names)
-    report, records = dashboard.names(view), view.facts.settings.given_names.by_key.values()
+    report, records = dashboard.names(view), view.facts.settings.dns_records.by_key.values()
     names = [report.row(each)["name"] for each in records if each.target == key and not each.is_forwarded]
     return {**result, "ipv4": member.get("ipv4"), "member": member, "names": names}
 

@@ -4,7 +4,7 @@
 |---|---|---|
 | `Leave` | A node leaves. | that of the node |
 | `NodeEviction` | An admin evicts a node. | that of the node |
-| `LastingEviction` | A permanent copy, which no later eviction replaces. | `lasting_key` |
+| `PermanentEviction` | A permanent copy, which no later eviction replaces. | `lasting_key` |
 | `InviteEnd` | An invitation is cancelled or has expired. | `lasting_key` |
 | `ExpiredTokens` | Of my tokens that expired before this time, only these still have users. | `lasting_key` |
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
@@ -145,7 +145,7 @@ class NodeEviction(Revocation, frozen=True, kw_only=True):
         return certified.serial <= self.serial or certified.joined_with == self.invite
 
 
-class LastingEviction(NodeEviction, frozen=True, kw_only=True):
+class PermanentEviction(NodeEviction, frozen=True, kw_only=True):
     """A permanent copy of an eviction, under a derived key. The key of a node holds only its latest eviction."""
 
 
@@ -298,7 +298,7 @@ def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEv
     common = _remove_attributes(document, fields)
     listed = fields.blob("admitted", MAX_LIST_ENTRIES * PREFIX_BYTES)
     subject = fields.signer("evicted") if "evicted" in fields else common["node"]
-    eviction_type = NodeEviction if subject == common["node"] else LastingEviction
+    eviction_type = NodeEviction if subject == common["node"] else PermanentEviction
     return eviction_type(
         **common,
         by=fields.digest("by"),
@@ -346,7 +346,7 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
         return AdminChange(**base, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
     if confirms:
         return Confirmation(**base, members=listed, part=confirms)
-    if not isinstance(eviction, LastingEviction):
+    if not isinstance(eviction, PermanentEviction):
         return eviction
     base["token"] = read_token_summary(fields.unchecked("token"))
     if eviction.invite:

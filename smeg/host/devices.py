@@ -17,8 +17,8 @@ from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.errors import Problem
 from smeg.host.forwarding import forwards
 from smeg.host.layout import Layout
+from smeg.model.devices.device_list import Device
 from smeg.model.devices.numbers import address_in_file
-from smeg.model.devices.static_clients import StaticClient
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import Network
@@ -30,8 +30,8 @@ from smeg.problems.nftables import nft_remedy
 from smeg.replacing import replace
 
 
-def with_devices(mesh: MeshOnHost, clients: Collection[StaticClient]) -> MeshOnHost:
-    def addresses(client: StaticClient) -> list[Network]:
+def with_devices(mesh: MeshOnHost, clients: Collection[Device]) -> MeshOnHost:
+    def addresses(client: Device) -> list[Network]:
         found: list[Network] = [host_prefix(overlay_address(mesh.id, client.wireguard))]
         ipv4 = address_in_file(client)
         # Another peer has chosen the address of a device for which this host is the backup peer.
@@ -42,7 +42,7 @@ def with_devices(mesh: MeshOnHost, clients: Collection[StaticClient]) -> MeshOnH
         mesh,
         devices=tuple(each for client in clients if client.details for each in addresses(client)),
         exit_devices=tuple(each for client in with_exit for each in addresses(client)),
-        foreign_devices=tuple(each for client in with_exit if client.first_peer for each in addresses(client)),
+        foreign_devices=tuple(each for client in with_exit if client.primary_peer for each in addresses(client)),
     )
 
 

@@ -20,7 +20,7 @@ from smeg.host.devices import with_devices
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.nft_text import collapsed
 from smeg.model.addressing import ipv4
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.host_setup.host_plan import HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import Packet
 from smeg.model.membership.annex_table import Annexes
@@ -42,7 +42,7 @@ class _Mesh(Struct):
     exits: tuple[NodeKey, ...] = ()
     """The exit nodes in use in this mesh."""
     awaited: frozenset[type[Message]] = _ALL_INPUTS
-    clients: tuple[StaticClient, ...] = ()
+    clients: tuple[Device, ...] = ()
     routes: m.RoutesChanged | None = None
     name: str = ""
     """Empty until the mesh has started."""
@@ -206,7 +206,7 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     )
 
 
-def _with_phones(mesh: MeshOnHost, clients: Collection[StaticClient], routing: m.RoutesChanged | None) -> MeshOnHost:
+def _with_phones(mesh: MeshOnHost, clients: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
     """Set the IPv4 networks of the static clients (plain WireGuard configurations, such as phones)."""
     if not clients:
         return replace(mesh, device_network=None, routed_devices=(), needs_nat=())

@@ -30,7 +30,7 @@ from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.addressing.ipv4 import static_client_network
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.enforced_rules import FallbackPolicy, equal_but_for_reports, not_enforced
+from smeg.model.settings.enforced_rules import FallbackPolicy, differ_only_in_reports, not_enforced
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
@@ -81,7 +81,7 @@ class _Mesh(Struct):
         if facts.settings is not before.settings:
             self.changed, self.paused_until = True, 0.0
         is_same = facts.members is before.members and before.is_valid_at(facts.wall)
-        self.changed = self.changed or not is_same or not equal_but_for_reports(before.annexes, facts.annexes)
+        self.changed = self.changed or not is_same or not differ_only_in_reports(before.annexes, facts.annexes)
 
     @property
     def knows_rules(self) -> bool:

@@ -15,7 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.interface.former_keys import with_valid_former_key
 from smeg.interface.planned_peers import PlannedPeers
-from smeg.model.devices.static_clients import StaticClient, still_valid
+from smeg.model.devices.device_list import Device, still_valid
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, WgPeer, has_session
 from smeg.model.tunnels.path_state import AgreedPath, Agreement
@@ -68,7 +68,7 @@ class InterfacePlanner:
         """How the members are reached, in the last plan."""
         self._inherited: Mapping[bytes, WgPeer] | None = None
         """The tunnels that the previous daemon has left, until the members are known."""
-        self._static_clients: tuple[StaticClient, ...] = ()
+        self._static_clients: tuple[Device, ...] = ()
         """All devices (plain WireGuard clients) of this node, including expired ones."""
         self._standby: Container[bytes] = ()
 

@@ -19,7 +19,7 @@ from smeg.local.lifecycle import Lifecycle
 from smeg.local.publisher import Publisher
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.startup import Keys
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.enforced_rules import SETTING as RULES
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -50,7 +50,7 @@ class MeshContext:
         self.setting_signer.continue_above(RULES, stored.manifest.rules_version)
         self.committer = Committer(stored)
         self.publisher = Publisher(self.directory, keys.identity, self.committer)
-        self.backup_devices: tuple[StaticClient, ...] = ()
+        self.backup_devices: tuple[Device, ...] = ()
         """The devices of other peers for which this node is the backup peer. `devices/served_devices.py` sets it."""
         self.waiting_requests: deque[m.Request] = deque()
         """The queued commands (`command_queue.py`)."""

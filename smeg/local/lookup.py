@@ -18,7 +18,7 @@ from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.membership.device_names import Devices, describe_device, named_devices
-from smeg.model.devices.static_clients import Listing
+from smeg.model.devices.device_list import Listing
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
@@ -69,7 +69,7 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     if not isinstance(found[0], IPv6Address):
         return found[0]
     serving, client = devices[found[0]]
-    return client.first_peer or serving, client
+    return client.primary_peer or serving, client
 
 
 @handles(IDENTIFY)

@@ -26,8 +26,8 @@ from smeg.local.annexes import OwnAnnexes
 from smeg.local.changes import Change, Committer
 from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
-from smeg.membership.double_counters import COUNTER_SKIP
 from smeg.membership.name_conflicts import NameConflictCheck
+from smeg.membership.reused_counters import COUNTER_SKIP
 from smeg.problems.members import SECOND_DAEMON
 from smeg.schedule import Schedule
 

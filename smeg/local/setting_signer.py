@@ -20,7 +20,7 @@ from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.setting_versions import Version, highest, seen_in
+from smeg.model.settings.setting_versions import Version, join_vector, vector_of
 from smeg.replacing import replace
 
 _NO_HARM, _RISKS_CHANGE, _LOSES_CHANGE = (0, 0), (2, 0), (3, 0)
@@ -61,10 +61,10 @@ class SettingSigner:
         or, if it `confirms` a trial, only what the trial superseded. `trial_begins` is a result of `time`."""
         number = self._next_number(state, is_permanent=trial_begins is None)
         if confirms is not None:
-            seen = highest([*confirms.seen.items(), confirms.id])
+            seen = join_vector([*confirms.seen.items(), confirms.id])
         else:
             own = self._authority.admin()[0].document.hash, self._last.get(state.name, 0)
-            seen = highest([*seen_in(state.versions).items(), *([own] if own[1] else [])])
+            seen = join_vector([*vector_of(state.versions).items(), *([own] if own[1] else [])])
         causal_context = CausalContext(seen, disputed=state.disputed, in_future=state.in_future)
         return self._sign(state.name, number, value(number), causal_context, trial_begins)
 
@@ -78,13 +78,13 @@ class SettingSigner:
         """Re-sign the winning version under a higher number. This ends all trials that do not win."""
         winner = state.winner
         original = self._with_admin(winner.change) if winner is not None else None
-        causal_context = CausalContext(seen_in(state.versions), True, original, state.disputed, state.in_future)
+        causal_context = CausalContext(vector_of(state.versions), True, original, state.disputed, state.in_future)
         value = winner.setting.value if winner is not None else b""
         return self._sign(state.name, self._next_number(state, copy_of=original), value, causal_context)
 
     def sign_merge(self, state: MergedState, value: bytes) -> SignedVersion:
         """Sign the merged value of the concurrent versions. Only release 1.2 reads it."""
-        causal_context = CausalContext(seen_in(state.versions), is_copy=True)
+        causal_context = CausalContext(vector_of(state.versions), is_copy=True)
         return self._sign(state.name, self._next_number(state), value, causal_context)
 
     def _with_admin(self, original: SettingChange) -> SettingChange:

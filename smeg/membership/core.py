@@ -33,7 +33,6 @@ from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.clocks import Clocks, time_payload
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.double_counters import ReusedCounterAlarm
 from smeg.membership.gc_driver import GcDriver
 from smeg.membership.introductions import (
     MAX_INTRODUCTION_ITEMS,
@@ -48,6 +47,7 @@ from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.response_limits import MAX_ASKERS, ResponseLimits
+from smeg.membership.reused_counters import ReusedCounterAlarm
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
 from smeg.membership.snapshots import SnapshotPublisher
 from smeg.membership.state_transfer import PartHeader, StateTransfer, read_numbers, read_part

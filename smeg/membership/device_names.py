@@ -13,25 +13,25 @@ from ipaddress import IPv6Address
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import Candidate, NameResolver, ambiguous, named_members, names_of
 
-Devices = Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
+Devices = Mapping[IPv6Address, tuple[NodeKey, Device]]
 """Devices by address, each with the key of the peer that serves it."""
 
 
 def named_devices(devices: Devices, members: Members) -> Iterator[Candidate[IPv6Address]]:
     """Each device is called NAME, NAME.PEER, and by its address. The peers of all `devices` must be in `members`."""
     for address, (serving, client) in devices.items():
-        peer = members[client.first_peer or serving]
+        peer = members[client.primary_peer or serving]
         of_peer = *names_of(peer), node_id(peer.key), node_id(peer.key)[:SHORT_ID_LENGTH]
         yield Candidate(address, "", (client.name, str(address), *(f"{client.name}.{name}" for name in of_peer)))
 
 
 def describe_device(devices: Devices, members: Members, address: IPv6Address) -> str:
     serving, client = devices[address]
-    return f"the device {client.name}.{members[client.first_peer or serving].record.name} {address}"
+    return f"the device {client.name}.{members[client.primary_peer or serving].record.name} {address}"
 
 
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
@@ -62,7 +62,7 @@ class DeviceIndex:
         self._by_name = {}
         for address, (peer, client) in devices.items():
             # A peer never gives one name to two devices.
-            self._by_name.setdefault(client.name, {})[client.first_peer or peer] = address
+            self._by_name.setdefault(client.name, {})[client.primary_peer or peer] = address
         return True
 
     def __iter__(self) -> Iterator[IPv6Address]:
@@ -80,4 +80,4 @@ class DeviceIndex:
         if address not in self._devices:
             return None
         peer, client = self._devices[address]
-        return client.first_peer or peer, client.name
+        return client.primary_peer or peer, client.name

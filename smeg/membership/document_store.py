@@ -37,10 +37,10 @@ from smeg.documents.token_facts import TokenSummary
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
-from smeg.membership.double_counters import ReusedCounter
 from smeg.membership.garbage_collection import GarbageCollector
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
+from smeg.membership.reused_counters import ReusedCounter
 from smeg.membership.roster import Roster
 from smeg.membership.store_changes import StoreChanges
 from smeg.problems.members import DOUBLE_COUNTER

@@ -26,8 +26,8 @@ from smeg.documents.removes import (
     AdminDocument,
     HistoryList,
     InviteEnd,
-    LastingEviction,
     NodeEviction,
+    PermanentEviction,
 )
 from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
@@ -130,7 +130,7 @@ def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry 
             token = document.invite[:PREFIX_BYTES]
             ephemeral = document.token is not None
             return HistoryEntry(document.at, HistoryEvent.TOKEN_CANCELLED, token, signer, detail, ephemeral=ephemeral)
-        case NodeEviction() if not isinstance(document, LastingEviction):
+        case NodeEviction() if not isinstance(document, PermanentEviction):
             return HistoryEntry(document.at, HistoryEvent.EVICTED, document.node, signer, document.reason)
     return None
 

@@ -27,7 +27,7 @@ from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
-from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
+from smeg.model.settings import enforced_rules, name_merging, split_dns_options, tags
 from smeg.model.settings.merged_state import merged_state_of
 from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
 from smeg.replacing import replace
@@ -37,7 +37,7 @@ _TOPICS_OF_SETTINGS = {
     enforced_rules.SETTING: Topic.RULES,
     tags.PREFIX: Topic.TAGS,
     name_merging.SETTING: Topic.DNS,
-    forwardings.SETTING: Topic.DNS,
+    split_dns_options.SETTING: Topic.DNS,
     evictions.PREFIX: Topic.EVICTIONS,
     ipv4.SETTING: Topic.IPV4,
 }

@@ -8,7 +8,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.removes import AdminDocument, Confirmation, Remove
-from smeg.membership.double_counters import ReusedCounter
+from smeg.membership.reused_counters import ReusedCounter
 
 
 class StoreChanges(Struct):

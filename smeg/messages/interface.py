@@ -8,7 +8,7 @@ from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.tunnels.interface import InterfaceState, PeerStats
 
 
@@ -16,7 +16,7 @@ class DevicesServed(Struct, frozen=True):
     """The devices (plain WireGuard clients, such as phones) that have this node as their primary or backup peer."""
 
     mesh: str
-    clients: tuple[StaticClient, ...]
+    clients: tuple[Device, ...]
     standby: Mapping[bytes, int] = field(default_factory=dict)
     """The devices that their other peer serves now: WireGuard key → the failover generation ("turn") of that peer."""
 

@@ -16,14 +16,14 @@ from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing.host_numbers import HostNumbers
-from smeg.model.devices import evictions, static_clients
+from smeg.model.devices import device_list, evictions
+from smeg.model.devices.device_list import Listing
 from smeg.model.devices.numbers import device_addresses
-from smeg.model.devices.static_clients import Listing
 from smeg.model.membership.annex_table import Annexes, AnnexTable, labelled
 from smeg.model.membership.members import Members
 from smeg.model.routes.shares import Share, first_sites, held_range, holders, is_ipv4_wanted, shares
 from smeg.model.routes.sites import Sites
-from smeg.model.settings.dns_records import Machine
+from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.replacing import replace
@@ -86,9 +86,9 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         """The IPv4 subnets that each member shares, as far as its certificate allows them."""
         return shares(self.members, self.annexes)
 
-    def sites_of(self, host: NodeKey | Machine) -> list[str]:
+    def sites_of(self, host: NodeKey | SubnetHost) -> list[str]:
         """The site (named location) of a machine in a shared subnet, or the sites at which a member shares subnets."""
-        return [host.site] if isinstance(host, Machine) else [each.site for each in self.shares.get(host, ())]
+        return [host.site] if isinstance(host, SubnetHost) else [each.site for each in self.shares.get(host, ())]
 
     @cached_property
     def ranges(self) -> Mapping[Share, IPv4Network]:
@@ -107,12 +107,14 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:
         """For the key of each device that has not expired, the peers that list it, even if an admin has evicted it."""
-        return static_clients.listings(self.members, self.annexes, self.wall)
+        return device_list.listings(self.members, self.annexes, self.wall)
 
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:
         """The keys of the devices that are evicted, by a setting or by an annex."""
-        return self.settings.evicted_devices | evictions.evicted(self.mesh, self.members, self.annexes, self.wall)
+        return self.settings.evicted_devices | evictions.evicted_by_annexes(
+            self.mesh, self.members, self.annexes, self.wall
+        )
 
     @cached_property
     def listings(self) -> Mapping[bytes, list[Listing]]:
@@ -122,7 +124,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def devices(self) -> Mapping[IPv6Address, Listing]:
         """All valid devices by address, each with the peer that serves it now."""
-        return static_clients.by_address(self.mesh, self.listings, self.members, self.annexes)
+        return device_list.by_address(self.mesh, self.listings, self.members, self.annexes)
 
     @cached_property
     def device_ipv4(self) -> Mapping[IPv6Address, IPv4Address]:
@@ -135,15 +137,15 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def period(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
-        listed, evicting = (labelled(self.annexes, each.LABEL).items() for each in (static_clients, evictions))
+        listed, evicting = (labelled(self.annexes, each.LABEL).items() for each in (device_list, evictions))
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
         expiries = [
-            *(client.expires for _, annex in listed for client in static_clients.read_body(annex.body)),
+            *(client.expires for _, annex in listed for client in device_list.read_body(annex.body)),
             *(evictions.read_evictions(self.mesh, annex.body)[1] for node, annex in evicting if node in self.members),
             *(former.until for former in former_keys if former is not None),
         ]
         past = (each for each in expiries if each <= self.wall)
-        coming = (each for each in expiries if self.wall < each < static_clients.NEVER)
+        coming = (each for each in expiries if self.wall < each < device_list.NEVER)
         return max(past, default=-inf), min(coming, default=inf)
 
     def is_valid_at(self, wall: int) -> bool:

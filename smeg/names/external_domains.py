@@ -33,7 +33,7 @@ class ExternalDomains:
                 return True
             case m.FactsChanged(mesh, facts):
                 self._members[mesh], self._endpoints = message.members.members, None
-                before, self.given[mesh] = self.given.get(mesh), facts.settings.given_names
+                before, self.given[mesh] = self.given.get(mesh), facts.settings.dns_records
                 return before is None or before.by_key != self.given[mesh].by_key
             case m.MeshStopped(mesh):
                 self._members.pop(mesh, None)

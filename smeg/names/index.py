@@ -25,7 +25,7 @@ from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceIndex
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.membership.members import Members
-from smeg.model.settings.dns_records import DnsRecord, Machine
+from smeg.model.settings.dns_records import DnsRecord, SubnetHost
 from smeg.names.aliases import alias_holder
 
 MAX_MEMBERS = 16
@@ -71,7 +71,7 @@ class MeshNames:
             return (key,)
         if label in self.given:
             target = self.given[label].target
-            return (target,) if not isinstance(target, Machine) and target in self.members else ()
+            return (target,) if not isinstance(target, SubnetHost) and target in self.members else ()
         claimants = self._aliases.get(label)
         if claimants:
             return (alias_holder(self.members, claimants, self._pruned),)

@@ -1,7 +1,7 @@
 """Looks up the names and addresses of one mesh for the DNS zone, from the latest state of its members and routes.
 
-A DNS record targets a member or a `Machine`: a host in a subnet that a member shares. A *site* labels that subnet, and
-has a mapped subnet (1:1 NAT), through which the host is reachable even if its real address is ambiguous.
+A DNS record targets a member or a `SubnetHost`: a host in a subnet that a member shares. A *site* labels that subnet,
+and has a mapped subnet (1:1 NAT), through which the host is reachable even if its real address is ambiguous.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing.ipv4 import ALL_IPV4, mapped
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.dns_records import DnsRecord, DnsRecords, Machine
+from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SubnetHost
 from smeg.names.index import MeshNames
 
 _SHARD_BITS = MAX_SHARDS.bit_length() - 1
@@ -45,7 +45,7 @@ class NamedMesh:
     @property
     def given(self) -> DnsRecords:
         """The DNS records that admins have added."""
-        return self.facts.settings.given_names
+        return self.facts.settings.dns_records
 
     @property
     def networks(self) -> tuple[IPv6Network, IPv4Network]:
@@ -70,7 +70,7 @@ class NamedMesh:
             address = IPv4Address(label.replace("-", "."))
         except ValueError:
             return None
-        return self.facts.sites.in_range(Machine(site, address))
+        return self.facts.sites.in_range(SubnetHost(site, address))
 
     def addresses_named(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses of the members, the machine or the devices to which a label resolves."""
@@ -95,16 +95,16 @@ class NamedMesh:
 
     # The targets of DNS records.
 
-    def addresses_of(self, target: NodeKey | Machine) -> tuple[IPv4Address | IPv6Address, ...]:
+    def addresses_of(self, target: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses for an answer. Empty if the member is gone, or the subnet is not shared."""
-        if not isinstance(target, Machine):
+        if not isinstance(target, SubnetHost):
             return self.addresses((target,)) if target in self.index.members else ()
         address = target.address if self.is_reached_directly(target) else self.facts.sites.address_of(target)
         return () if address is None else (address,)
 
-    def is_here(self, target: NodeKey | Machine) -> bool:
+    def is_here(self, target: NodeKey | SubnetHost) -> bool:
         """Whether the target is this node, or in a subnet that this node shares."""
-        if isinstance(target, Machine):
+        if isinstance(target, SubnetHost):
             return any(each.site == target.site and target.address in each.network for each in self.routes.shares)
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
 
@@ -112,14 +112,14 @@ class NamedMesh:
         here = filter(self.is_here, self.index.members_named(label))
         return any(self.index.members[key].record.name == label for key in here)
 
-    def is_reached_directly(self, target: NodeKey | Machine) -> bool:
+    def is_reached_directly(self, target: NodeKey | SubnetHost) -> bool:
         """Whether the clients of this zone reach the target without the mesh."""
         return not self._for_devices and self.is_here(target)
 
-    def server_addresses(self, server: NodeKey | Machine) -> tuple[IPv4Address | IPv6Address, ...]:
+    def server_addresses(self, server: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses at which this node queries a DNS server. Empty while the mesh has no route there, because an
         exit node would then send the query to the internet."""
-        if not isinstance(server, Machine):
+        if not isinstance(server, SubnetHost):
             return () if self.index.is_dead(server) else self.addresses_of(server)
         if self.is_here(server):
             return (server.address,)
@@ -138,7 +138,7 @@ class NamedMesh:
         not matter which of the domain's servers has answered."""
         server_sites = (site for each in domain.servers for site in self.facts.sites_of(each.host))
         sites = [domain.forwarding.site] if domain.forwarding.site else server_sites
-        for machine in (Machine(site, address) for site in sites):
+        for machine in (SubnetHost(site, address) for site in sites):
             if self.is_reached_directly(machine):
                 return address
             if (in_range := self.facts.sites.in_range(machine)) is not None:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from smeg.gossip_versions import Since
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.dns_records import DNS_PORT, DnsRecord, Forwarding
+from smeg.model.settings.dns_records import DNS_PORT, DnsRecord, SplitDnsOptions
 from smeg.model.settings.setting_kinds import short_list
 
 
@@ -16,7 +16,7 @@ def incomplete_name_warnings(facts: MeshFacts, name: DnsRecord, mesh_name: str, 
     if not name.is_outside:
         return
     typed, last = name.key.removesuffix("."), name.base.rpartition(".")[2]
-    if last in facts.settings.given_names.labels or any(last in names_of(each) for each in facts.members.values()):
+    if last in facts.settings.dns_records.labels or any(last in names_of(each) for each in facts.members.values()):
         complete = f"{typed}.{mesh_name}.{zone}"
     elif last == mesh_name != name.base:
         complete = f"{typed}.{zone}"
@@ -32,7 +32,7 @@ def access_denied_warning(members: list[str], server: str, port: int) -> str:
 
 def old_version_warnings(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterator[str]:
     """A warning for each split DNS domain with options that members of release 1.4 ignore."""
-    if not (with_options := [name for name in names if name.forwarding != Forwarding()]):
+    if not (with_options := [name for name in names if name.forwarding != SplitDnsOptions()]):
         return
     records = (member.record for member in facts.members.values())
     older = [each.name for each in records if Since.DNS_RECORDS <= each.protocol < Since.SPLIT_DNS_SERVERS]

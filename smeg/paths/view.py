@@ -12,7 +12,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.path_state import AT_REST, PathState
 from smeg.paths.derived_paths import DerivedPaths
@@ -31,7 +31,7 @@ class View(Struct, frozen=True, dict=True):
     """Seconds between the packets with which a client keeps its NAT mapping open."""
     own_routes: tuple[Route, ...] = ()
     """Routes for packets from this node's own address, where they differ from `routes`."""
-    static_clients: tuple[StaticClient, ...] = ()
+    static_clients: tuple[Device, ...] = ()
     """The devices (plain WireGuard clients, such as phones) that have their tunnel with this node."""
     standby_keys: tuple[bytes, ...] = ()
     """The keys of devices for which this node is the backup peer. They may handshake here, but get no allowed IPs."""

@@ -15,7 +15,7 @@ from smeg.documents.addresses import node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.model.addressing import ipv4
-from smeg.model.devices.static_clients import spare_of
+from smeg.model.devices.device_list import backup_peer_of
 from smeg.model.membership.annex_table import Annexes, authors
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
@@ -147,7 +147,7 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
     mesh, members, ipv4_by_device = facts.mesh, facts.members, facts.device_ipv4
     taken = set(ipv4_by_device.values())
     for address, (peer, client) in facts.devices.items():
-        own, first = ipv4_by_device.get(address), client.first_peer or peer
+        own, first = ipv4_by_device.get(address), client.primary_peer or peer
         # Only the device's peer sees the IPv4 address derived from its key. Other members see the address of the peer
         # instead.
         if client.details is None and (hashed := ipv4.static_client_address(mesh, client.wireguard)) not in taken:
@@ -162,7 +162,7 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
             tags_of_device(first, client, facts.settings.merged_states),
             is_translated=client.details is None,
             has_default_route=client.details is not None and client.details.exit,
-            standby=spare_of(client, members) if peer == first else first,
+            standby=backup_peer_of(client, members) if peer == first else first,
         )
 
 

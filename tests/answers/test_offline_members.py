@@ -13,7 +13,7 @@ from smeg.answers.status.offline_members import CATCHING_UP_SECONDS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.profile import NodeProfile, Service
 from smeg.documents.records import OwnRecord
-from smeg.model.devices import static_clients
+from smeg.model.devices import device_list
 from smeg.model.routes import shares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
@@ -30,8 +30,8 @@ OFFERS = {
     "shared subnets": (shares.LABEL, shares.body([shares.Share(IPv4Network("192.168.1.0/24"), "home")])),
     "an exit node": ("offer:::/0", b"routes"),
     "devices": (
-        static_clients.LABEL,
-        static_clients.body([static_clients.StaticClient("phone", b"p" * 32, static_clients.NEVER)]),
+        device_list.LABEL,
+        device_list.body([device_list.Device("phone", b"p" * 32, device_list.NEVER)]),
     ),
 }
 

@@ -20,8 +20,8 @@ from smeg.cli.settings import CliSettings
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.errors import LocalError
+from smeg.model.devices.device_list import NEVER
 from smeg.model.devices.files import best_endpoint
-from smeg.model.devices.static_clients import NEVER
 from smeg.steps.devices import new_device
 from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
 from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value

@@ -18,7 +18,7 @@ def facts_of(mesh: str, members: Members, annexes=None, admin_documents=(), wall
 def facts_changed(
     mesh: str, members: Members, annexes=None, admin_documents=(), wall: int = WALL, **of_members
 ) -> m.FactsChanged:
-    """`of_members` are further fields of `MembersChanged`."""
+    """`member_settings` are further fields of `MembersChanged`."""
     facts = facts_of(mesh, members, annexes, admin_documents, wall)
     authority = m.AuthorityChanged(mesh, {}, ())
     snapshot = m.MembersChanged(mesh, members, **of_members)

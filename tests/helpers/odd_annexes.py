@@ -37,9 +37,9 @@ from smeg.local.admin import certificate_renewal
 from smeg.local.identity import restore_annex
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import details as device_details
+from smeg.model.devices import device_list
 from smeg.model.devices import evictions as device_evictions
-from smeg.model.devices import sightings as device_sightings
-from smeg.model.devices import static_clients
+from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.files import FileInputs
 from smeg.model.membership import key_rotation
 from smeg.model.routes import exit_chains, shares, withheld_offers
@@ -175,10 +175,12 @@ class MeshWithLiar(World):
         proofs = {(self.mesh, liar.key): (self._admin.raw,)}
         admin = read_certificate(self._admin)
         return {
-            **static_clients.bodies([static_clients.StaticClient("phone", phone, static_clients.NEVER, details)]),
+            **device_list.bodies([device_list.Device("phone", phone, device_list.NEVER, details)]),
             **advertisement_labels.annex_bodies(self.mesh, offers, proofs, liar.identity),
-            device_sightings.LABEL: device_sightings.body({phone: device_sightings.Sighting(1, WALL_START, True)}),
-            device_evictions.LABEL: device_evictions.evictions(self.mesh, admin, self.admin_seed, [bytes(range(32))]),
+            device_sightings.LABEL: device_sightings.body(
+                {phone: device_sightings.HandshakeReport(1, WALL_START, True)}
+            ),
+            device_evictions.LABEL: device_evictions.signed_body(self.mesh, admin, self.admin_seed, [bytes(range(32))]),
             enforced_rules.LABEL: orjson.dumps({"version": 0, "problem": "nft is not installed"}),
             exit_chains.LABEL: exit_chains.body(exit_chains.ExitChain((node_id(self.victim.key),), True)),
             ipv4.LABEL: ipv4.body(7),

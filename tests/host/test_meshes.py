@@ -12,7 +12,7 @@ from smeg.documents.records import Route
 from smeg.host.meshes import HostMeshes
 from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.static_clients import NEVER, StaticClient
+from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.host_setup.host_plan import Filter, HostSettings
 from smeg.model.routes import withheld_offers
 from smeg.model.routes.exit_choice import ExitOverride
@@ -50,7 +50,7 @@ def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_fir
 )
 def test_a_peer_without_its_exit_says_that_the_queries_of_its_devices_are_blocked(has_device, local_names, is_named):
     meshes = HostMeshes(HostSettings(ACCEPTING, ExitOverride(use=True, local_names=local_names)), had_kill_switch=False)
-    phone = StaticClient("phone", bytes(range(32)), NEVER, DeviceDetails(bytes(range(32))))
+    phone = Device("phone", bytes(range(32)), NEVER, DeviceDetails(bytes(range(32))))
     for message in (READY, m.DevicesServed(HOME, (phone,) if has_device else ()), WITH_EXIT, WITHOUT_EXIT):
         meshes.handle(message)
     assert ("DNS queries of this peer's devices" in meshes.blocked_problem().message) is is_named

@@ -16,7 +16,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.addressing import ipv4
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.membership.members import Members
 from smeg.model.tracked_map import TrackedMap
 from smeg.model.tunnels.interface import Backend, InterfaceSpec, RemovePeer, SetPeer, WgPeer
@@ -266,7 +266,7 @@ class ChangingMesh:
 
     def _serve(self) -> None:
         keys = [*PHONES, self.members[self._anybody()].certified.wireguard]
-        phones = (StaticClient("phone", key, self.wall + 100) for key in self.random.sample(keys, 2))
+        phones = (Device("phone", key, self.wall + 100) for key in self.random.sample(keys, 2))
         self.planner.handle(m.DevicesServed(MESH, tuple(phones)))
         self.planner.handle(m.DialBacksExpected(MESH, tuple(self.random.sample(keys, self.random.randrange(2)))))
 

@@ -9,7 +9,7 @@ from smeg.documents.records import Route
 from smeg.interface.desired_state import desired_state
 from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.static_clients import NEVER, StaticClient
+from smeg.model.devices.device_list import NEVER, Device
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeLedger
@@ -17,8 +17,8 @@ from tests.paths.sample_members import no_endpoints
 
 MESH = MadeMesh("device ipv4")
 OWN, PEER, SHARER = map(MESH.founder, ("own", "peer", "sharer"))
-OLD = StaticClient("old", b"o" * 32, NEVER)
-PHONE = StaticClient("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32))
+OLD = Device("old", b"o" * 32, NEVER)
+PHONE = Device("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32))
 PREFIX = host_prefix(overlay_address(MESH.id, PHONE.wireguard))
 ADDRESS = ipv4.mapped(IPv4Network(ipv4.static_client_address(MESH.id, OLD.wireguard)))
 

@@ -15,7 +15,7 @@ from smeg.interface.desired_state import desired_state
 from smeg.interface.route_mtus import device_routes, ipv4_route_mtus, ipv6_route_mtus
 from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.static_clients import NEVER, StaticClient
+from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.tunnels.interface import Table
 from smeg.paths.evidence.traffic import members_at, next_hops_to
 from smeg.replacing import replace
@@ -95,7 +95,7 @@ WITH_IPV4 = replace(
         Route(ipv4.ALL_IPV4, EXIT),
     ),
     routes=(Route(address_of(FAR_PHONE), PEER, True),),
-    static_clients=(StaticClient("phone", OWN_PHONE, NEVER, DeviceDetails(OWN_PHONE)),),
+    static_clients=(Device("phone", OWN_PHONE, NEVER, DeviceDetails(OWN_PHONE)),),
     device_ipv4={address_of(OWN_PHONE): ipv4.read("10.7.192.1/32"), address_of(FAR_PHONE): ipv4.read("10.7.192.2/32")},
 )
 IPV4_THROUGH = {

@@ -77,7 +77,7 @@ class Member(Host):
 
     def tags_for_release_3(self, member: Host) -> set[str]:
         entrance = self.dashboard.find(MESH).table[member.key].certified.joined_with
-        highest = self.versions(tags.of_member(member.key))[:1]
+        highest = self.versions(tags.member_setting_name(member.key))[:1]
         return {tag for each in highest for tag in read_tags(each.value, entrance) or ()}
 
     def versions(self, name: str) -> list[Setting]:

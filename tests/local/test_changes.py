@@ -11,7 +11,7 @@ from smeg.local.behaviours import Behaviours
 from smeg.local.changes import RETRY_AFTER, Change, Committer
 from smeg.local.command_queue import CommandQueue
 from smeg.local.lifecycle import State
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
@@ -22,7 +22,7 @@ from tests.local.worlds import context_of, quick_mesh
 MESH = MadeMesh("kept")
 OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
 STORED = StoredMesh(MESH.id, "kept", node_key(MESH.root), "smeg-kept", 51820, OWN.wireguard, ())
-PHONE = StaticClient("phone", OTHER.wireguard_key, 2**40)
+PHONE = Device("phone", OTHER.wireguard_key, 2**40)
 FULL = Problem("store-failed", "the disk is full")
 
 

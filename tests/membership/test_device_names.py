@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK
-from smeg.model.devices.static_clients import LABEL, StaticClient, body
+from smeg.model.devices.device_list import LABEL, Device, body
 from smeg.model.membership.members import Members
 from smeg.names.zone import Target, Zone
 from smeg.names.zone_meshes import reverse_name
@@ -24,14 +24,14 @@ from tests.routing.routed_meshes import annex
 NAMES = ("a", "b", "phone", "printer")
 profiles = st.sampled_from([BLANK, alias("b"), alias("phone")])
 member_tables = st.lists(st.tuples(st.sampled_from(["a", "b", "c"]), profiles), min_size=1, max_size=4).map(members)
-DevicesByPeer = Mapping[NodeKey, tuple[StaticClient, ...]]
+DevicesByPeer = Mapping[NodeKey, tuple[Device, ...]]
 
 
-def device(name: str, number: int, expires: int = WALL + 100) -> StaticClient:
-    return StaticClient(name, bytes([number]) * 32, expires)
+def device(name: str, number: int, expires: int = WALL + 100) -> Device:
+    return Device(name, bytes([number]) * 32, expires)
 
 
-def address_of(client: StaticClient) -> IPv6Address:
+def address_of(client: Device) -> IPv6Address:
     return overlay_address(HOME.id, client.wireguard)
 
 

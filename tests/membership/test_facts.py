@@ -14,25 +14,25 @@ from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.snapshots import CLOCK_CHECK_SECONDS
 from smeg.model.addressing import ipv4
-from smeg.model.devices import evictions, static_clients
-from smeg.model.devices.static_clients import NEVER, StaticClient
+from smeg.model.devices import device_list, evictions
+from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.mesh_facts import MeshFacts
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh
 
 MESH = MadeMesh("facts")
 OWN, PEER = MESH.founder("own"), MESH.founder("peer")
-PHONE = StaticClient("phone", b"p" * 32, WALL + 1002)
+PHONE = Device("phone", b"p" * 32, WALL + 1002)
 
 
 class Node:
     """A Membership core whose peer lists one device. The wall clock can be set apart from the monotonic clock."""
 
-    def __init__(self, device: StaticClient = PHONE) -> None:
+    def __init__(self, device: Device = PHONE) -> None:
         self.now, self.jump = 0.0, 0
         on_disk = (
             *OWN.documents(),
             *PEER.documents(),
-            PEER.annex(static_clients.LABEL, 2, static_clients.body([device])).raw,
+            PEER.annex(device_list.LABEL, 2, device_list.body([device])).raw,
         )
         store = DocumentStore(MESH.id, VERIFIER)
         self.core = Membership(MESH.id, OWN.key, OWN.identity, OWN.curve, store, Random(1), self.wall, 1e6, on_disk)
@@ -78,7 +78,7 @@ def test_a_sleep_or_a_jump_of_the_clock_is_noticed_in_both_directions() -> None:
 
 
 def test_the_clock_is_not_watched_while_nothing_can_expire() -> None:
-    node = Node(StaticClient("phone", PHONE.wireguard, NEVER))
+    node = Node(Device("phone", PHONE.wireguard, NEVER))
     node.run(10)
     assert node.core.next_deadline() > 1000
 
@@ -89,7 +89,7 @@ def test_an_evicted_device_is_no_device_but_its_listing_is_known(form: str) -> N
     if form == "setting":
         node.learn(*seal_setting(MESH.id, evictions.setting_name(key), 1, b"x", MESH.admin, MESH.admin_seed, WALL))
     else:
-        body = evictions.evictions(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, [key])
+        body = evictions.signed_body(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, [key])
         node.learn(OWN.annex(evictions.LABEL, 2, body))
     assert (node.facts.devices, node.facts.listings, node.facts.evicted_devices) == ({}, {}, {key})
     assert node.facts.listings_with_evicted == {key: [(PEER.key, PHONE)]}

@@ -16,7 +16,7 @@ from smeg.documents.signed_settings import seal_setting
 from smeg.membership.history import entries
 from smeg.model.devices.evictions import setting_name
 from smeg.model.settings import name_merging
-from smeg.model.settings.name_merging import Decision
+from smeg.model.settings.name_merging import RecordWrite
 from smeg.model.settings.setting_kinds import KINDS
 from tests.helpers.builders import WALL, MadeMesh, NodeLedger
 from tests.local.admins_world import AdminsWorld
@@ -103,7 +103,7 @@ def test_older_releases_verify_the_history_and_miss_nothing(
         ("names", b"damaged", []),
         (
             "names",
-            name_merging.pack({"wiki": Decision("wiki", None, (b"another admin", 1), 1)}),
+            name_merging.pack({"wiki": RecordWrite("wiki", None, (b"another admin", 1), 1)}),
             [("", "wiki is removed, signed again")],
         ),
         ("of-a-later-release", b"value", []),

@@ -18,9 +18,9 @@ from smeg.membership import core as membership
 from smeg.membership import response_limits
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.double_counters import ALARM_SECONDS, COUNTER_SKIP
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.range_digest import EMPTY
+from smeg.membership.reused_counters import ALARM_SECONDS, COUNTER_SKIP
 from smeg.membership.rumours import RUMOUR_WINDOW
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Node, grant

@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import Secret, x25519_public
-from smeg.model.devices import sightings as device_sightings
+from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import NEVER, Device, bodies
+from smeg.model.devices.handshake_reports import MAX_EPOCH, HandshakeReport
 from smeg.model.devices.proofs import device_key, is_proven, proof
-from smeg.model.devices.sightings import MAX_TURN, Sighting
-from smeg.model.devices.static_clients import NEVER, StaticClient, bodies
 from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger
 from tests.helpers.mesh_facts import facts_of
 
@@ -27,11 +27,11 @@ PROOF = proof(SEED, MESH.id, node_id(FIRST.key))
 
 
 def listing(**details: bytes) -> dict[str, bytes]:
-    return bodies([StaticClient("phone", KEY, NEVER, DeviceDetails(KEY, **details))])  # type: ignore[arg-type]
+    return bodies([Device("phone", KEY, NEVER, DeviceDetails(KEY, **details))])  # type: ignore[arg-type]
 
 
 def turn(number: int) -> dict[str, bytes]:
-    return {device_sightings.LABEL: device_sightings.body({KEY: Sighting(number, WALL)})}
+    return {device_sightings.LABEL: device_sightings.body({KEY: HandshakeReport(number, WALL)})}
 
 
 def serving(*published: tuple[Node, Mapping[str, bytes]]) -> list[Node]:
@@ -45,7 +45,7 @@ def serving(*published: tuple[Node, Mapping[str, bytes]]) -> list[Node]:
 
 
 CLAIMS = [
-    bodies([StaticClient("phone", KEY, NEVER)]),
+    bodies([Device("phone", KEY, NEVER)]),
     listing(),
     listing(proof=PROOF),
     listing(proof=proof(Secret(b"r" * 32), MESH.id, node_id(RIVAL.key))),
@@ -70,7 +70,7 @@ WITH_SPARE = listing(spare=SPARE.key, spare_wireguard=x25519_public(SPARE.wiregu
 
 @pytest.mark.parametrize(("first", "spare", "peer"), [(0, 0, FIRST), (0, 1, SPARE), (2, 1, FIRST), (3, 3, FIRST)])
 def test_the_higher_turn_of_its_two_peers_counts(first: int, spare: int, peer: Node) -> None:
-    assert serving((FIRST, WITH_SPARE | turn(first)), (SPARE, turn(spare)), (RIVAL, turn(MAX_TURN))) == [peer]
+    assert serving((FIRST, WITH_SPARE | turn(first)), (SPARE, turn(spare)), (RIVAL, turn(MAX_EPOCH))) == [peer]
 
 
 def test_a_spare_with_another_key_or_an_unreadable_annex_does_not_serve() -> None:

@@ -16,9 +16,9 @@ from smeg.documents.profile import BLANK
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
-from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted, evictions, read_evictions
-from smeg.model.devices.static_clients import LABEL as STATIC
-from smeg.model.devices.static_clients import StaticClient, body
+from smeg.model.devices.device_list import LABEL as STATIC
+from smeg.model.devices.device_list import Device, body
+from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted_by_annexes, read_evictions, signed_body
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 from tests.daemons.simulated import world
@@ -29,8 +29,8 @@ from tests.routing.routed_meshes import annex
 
 OTHER = MadeMesh("another mesh")
 keys = st.sets(st.binary(min_size=32, max_size=32), min_size=1, max_size=MAX_EVICTED).map(frozenset)
-PHONE = StaticClient("phone", b"\1" * 32, WALL + 100)
-LAPTOP = StaticClient("laptop", b"\2" * 32, WALL + 100)
+PHONE = Device("phone", b"\1" * 32, WALL + 100)
+LAPTOP = Device("laptop", b"\2" * 32, WALL + 100)
 Bodies = dict[NodeKey, dict[str, bytes]]
 
 
@@ -38,7 +38,7 @@ def signed_by(mesh: MadeMesh, devices: frozenset[bytes], mesh_id: str = HOME.id)
     """The evictions of devices that the admin of `mesh` signs for a mesh."""
     admin = Verifier().read(mesh.admin.raw)
     assert isinstance(admin, AdminCertificate)
-    return evictions(mesh_id, admin, mesh.admin_seed, devices)
+    return signed_body(mesh_id, admin, mesh.admin_seed, devices)
 
 
 def annexes(published: Bodies) -> dict[NodeKey, dict[str, Annex]]:
@@ -91,7 +91,7 @@ def test_an_admin_of_another_mesh_and_one_that_the_root_does_not_know_evict_nobo
     assert read_evictions(HOME.id, signed_by(HOME, gone, OTHER.id))[0] == NOBODY
     admin = Verifier().read(HOME.admin.raw)
     assert isinstance(admin, AdminCertificate)
-    assert read_evictions(HOME.id, evictions(HOME.id, admin, secret("somebody"), gone))[0] == NOBODY
+    assert read_evictions(HOME.id, signed_body(HOME.id, admin, secret("somebody"), gone))[0] == NOBODY
 
 
 def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expires() -> None:
@@ -105,8 +105,8 @@ def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expire
 
     assert left(everybody, WALL) == {"laptop"}
     assert left(Members.of({one: everybody[one]}), WALL) == {"phone", "laptop"}
-    assert evicted(HOME.id, everybody, published, WALL) == gone
-    assert evicted(HOME.id, everybody, published, WALL + 3001 * DAY) == NOBODY
+    assert evicted_by_annexes(HOME.id, everybody, published, WALL) == gone
+    assert evicted_by_annexes(HOME.id, everybody, published, WALL + 3001 * DAY) == NOBODY
 
 
 # Names of devices.

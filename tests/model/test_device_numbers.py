@@ -13,25 +13,25 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import derived_network, last_quarter, static_client_address
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.numbers import choose_address, device_addresses, numbers_of, why_without_ipv4
-from smeg.model.devices.static_clients import MAX_STATIC, NEVER, StaticClient
+from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device
+from smeg.model.devices.numbers import assignable_numbers, choose_address, device_addresses, why_without_ipv4
 from smeg.replacing import replace
 
 MESH = "b" * 32
 NETWORK = derived_network(MESH)
 PEER = NodeKey(bytes(32))
-NUMBER = min(numbers_of(PEER))
+NUMBER = min(assignable_numbers(PEER))
 KEYS = (NodeKey(each.to_bytes(32)) for each in count(1))
-RIVAL = next(key for key in KEYS if NUMBER in numbers_of(key))
-STRANGER = next(key for key in KEYS if NUMBER not in numbers_of(key))
+RIVAL = next(key for key in KEYS if NUMBER in assignable_numbers(key))
+STRANGER = next(key for key in KEYS if NUMBER not in assignable_numbers(key))
 
 
-def device(key: bytes, address: object, added: int = 100) -> StaticClient:
+def device(key: bytes, address: object, added: int = 100) -> Device:
     key = key.ljust(32, b".")
-    return StaticClient("phone", key, NEVER, DeviceDetails(key, ipv4=str(address), added=added))
+    return Device("phone", key, NEVER, DeviceDetails(key, ipv4=str(address), added=added))
 
 
-def holders(*listed: tuple[NodeKey, StaticClient], network: IPv4Network = NETWORK) -> dict[StaticClient, IPv4Address]:
+def holders(*listed: tuple[NodeKey, Device], network: IPv4Network = NETWORK) -> dict[Device, IPv4Address]:
     devices = {overlay_address(MESH, client.wireguard): (peer, client) for peer, client in listed}
     return {devices[at][1]: address for at, address in device_addresses(network, devices).items()}
 
@@ -40,12 +40,12 @@ def holders(*listed: tuple[NodeKey, StaticClient], network: IPv4Network = NETWOR
 def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_files(seed: int) -> None:
     random = Random(seed)
     peers = [NodeKey(random.randbytes(32)) for _ in range(2)]
-    old = [StaticClient("old", random.randbytes(32), NEVER) for _ in range(200)]
-    listed: list[tuple[NodeKey, StaticClient]] = []
-    for peer in peers * MAX_STATIC:
+    old = [Device("old", random.randbytes(32), NEVER) for _ in range(200)]
+    listed: list[tuple[NodeKey, Device]] = []
+    for peer in peers * MAX_DEVICES_PER_PEER:
         others = [*old, *(client for _, client in listed)]
         address = choose_address(MESH, NETWORK, peer, peers, others, random.getrandbits(32))
-        assert all(each == peer or int(address) & 0xFFFF not in numbers_of(each) for each in peers)
+        assert all(each == peer or int(address) & 0xFFFF not in assignable_numbers(each) for each in peers)
         listed.append((peer, device(random.randbytes(32), address)))
     addresses = set(holders(*listed).values())
     assert len(addresses) == len(listed)
@@ -54,7 +54,7 @@ def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_file
 
 
 def test_a_peer_of_a_large_mesh_takes_a_number_that_others_could_give_but_none_that_is_taken() -> None:
-    taken = [device(b"%d" % each, NETWORK[each]) for each in numbers_of(PEER) - {NUMBER}]
+    taken = [device(b"%d" % each, NETWORK[each]) for each in assignable_numbers(PEER) - {NUMBER}]
     assert choose_address(MESH, NETWORK, PEER, [RIVAL], taken, 7) == NETWORK[NUMBER]
     with pytest.raises(LocalError, match="no IPv4 address left"):
         choose_address(MESH, NETWORK, PEER, [], [*taken, device(b"last", NETWORK[NUMBER])], 7)

@@ -14,9 +14,9 @@ from smeg.documents.version_vectors import CausalContext
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.membership.members import Members
 from smeg.model.routes import shares
-from smeg.model.settings import forwardings
-from smeg.model.settings.dns_records import DnsRecord, Machine
-from smeg.model.settings.name_merging import SETTING, Decision, pack
+from smeg.model.settings import split_dns_options
+from smeg.model.settings.dns_records import DnsRecord, SubnetHost
+from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
 from tests.helpers.builders import WALL, NodeLedger, annex_of, grant, remove_of
@@ -24,7 +24,7 @@ from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, member
 
 OFFICE = shares.Share(IPv4Network("192.168.1.0/24"), "office", 130)
-NAS = Machine("office", IPv4Address("192.168.1.20"))
+NAS = SubnetHost("office", IPv4Address("192.168.1.20"))
 MOVED = shares.range_of(derived_network(HOME.id), OFFICE)[20]
 WEB = member(HOME.label, 0, "web")
 GATE = HOME.founder("gate", given=grant(prefixes=("::/0",)))
@@ -39,11 +39,11 @@ def _members() -> Members:
 
 
 def snapshots(*names: DnsRecord, accepted: tuple[str, ...] = ()) -> list[Message]:
-    value = pack({each.key: Decision(each.key, each, (HOME.admin.hash, 1), WALL) for each in names})
-    details = forwardings.pack({(each.key, (HOME.admin.hash, 1)): each.forwarding for each in names})
+    value = pack({each.key: RecordWrite(each.key, each, (HOME.admin.hash, 1), WALL) for each in names})
+    details = split_dns_options.pack({(each.key, (HOME.admin.hash, 1)): each.forwarding for each in names})
     parts = [
         remove_of(part)
-        for setting, its_value in ((SETTING, value), (forwardings.SETTING, details))
+        for setting, its_value in ((SETTING, value), (split_dns_options.SETTING, details))
         for part in seal_setting(HOME.id, setting, 1, its_value, HOME.admin, HOME.admin_seed, WALL, CausalContext())
     ]
     annex = annex_of(GATE.annex(shares.LABEL, body=shares.body([OFFICE])))

@@ -10,8 +10,8 @@ from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.numbers import numbers_of
-from smeg.model.devices.static_clients import NEVER, StaticClient, bodies
+from smeg.model.devices.device_list import NEVER, Device, bodies
+from smeg.model.devices.numbers import assignable_numbers
 from smeg.names.zone import Target
 from tests.helpers.builders import NodeLedger
 from tests.helpers.mesh_facts import facts_changed
@@ -19,8 +19,8 @@ from tests.names.named_meshes import HOME, labels, zone_of
 
 PEER = HOME.founder("web")
 NETWORK = ipv4.derived_network(HOME.id)
-ADDRESS = NETWORK[min(numbers_of(PEER.key))]
-PHONE = StaticClient("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32, ipv4=str(ADDRESS)))
+ADDRESS = NETWORK[min(assignable_numbers(PEER.key))]
+PHONE = Device("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32, ipv4=str(ADDRESS)))
 
 
 @pytest.mark.parametrize("annexes", list(permutations(bodies([PHONE]).items())), ids=["details first", "list first"])

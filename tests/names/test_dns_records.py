@@ -10,7 +10,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.config.configuration import parse
-from smeg.model.settings.dns_records import DnsRecord, Machine
+from smeg.model.settings.dns_records import DnsRecord, SubnetHost
 from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import final_answer, hidden_meshes
 from smeg.names.zone import Zone
@@ -41,7 +41,7 @@ def meaning(zone: Zone, name: str) -> object:
 )  # fmt: skip
 def test_names_in_the_zone_of_the_mesh(name: str, expected: object) -> None:
     targets = {"wiki": WEB.key, "gate": WEB.key, "*.web": WEB.key, "*.apps": WEB.key, "printer": NAS, "git.wiki": NAS}
-    targets |= {id_of(WEB): GATE.key, "old.web": GONE, "shop": Machine("shop", NAS.address)}
+    targets |= {id_of(WEB): GATE.key, "old.web": GONE, "shop": SubnetHost("shop", NAS.address)}
     assert meaning(zone_with(*(DnsRecord(*each) for each in targets.items())), f"{name}.home.smeg") == expected
 
 

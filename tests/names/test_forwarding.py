@@ -8,7 +8,7 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from smeg.model.settings.dns_records import DnsRecord, DnsServer, Forwarding
+from smeg.model.settings.dns_records import DnsRecord, DnsServer, SplitDnsOptions
 from smeg.names.forwarding import ToUpstream
 from smeg.names.query_routing import ThisHost, route_query
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
@@ -17,7 +17,7 @@ QUERY = dns.message.make_query("nas.office.lan", "A")
 
 
 def rewrite_answer(answer: bytes | None, server: object = NAS, **details: object) -> dns.message.Message:
-    zone = zone_with(DnsRecord("office.lan.", server, True, Forwarding(**details)), accepted=("office.lan",))
+    zone = zone_with(DnsRecord("office.lan.", server, True, SplitDnsOptions(**details)), accepted=("office.lan",))
     return dns.message.from_wire(route_query(QUERY.to_wire(), ThisHost(zone)).rewrite_answer(answer, False))
 
 

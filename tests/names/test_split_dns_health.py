@@ -6,14 +6,14 @@ import dns.message
 import pytest
 
 from smeg import messages as m
-from smeg.model.settings.dns_records import DnsRecord, DnsServer, Forwarding
+from smeg.model.settings.dns_records import DnsRecord, DnsServer, SplitDnsOptions
 from smeg.names.query_routing import ThisHost, route_query
 from smeg.names.split_dns_health import WATCH_SECONDS, SplitDnsHealth
 from smeg.schedule import Schedule
 from tests.names.named_meshes import HOME
 from tests.names.office import GATE, WEB, snapshots, zone_with
 
-DOMAIN = DnsRecord("office.lan.", GATE.key, True, Forwarding(5353, DnsServer(WEB.key)))
+DOMAIN = DnsRecord("office.lan.", GATE.key, True, SplitDnsOptions(5353, DnsServer(WEB.key)))
 NOTE = "the DNS server gate:5353 of office.lan in home does not answer this host"
 
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
-from smeg.model.devices import sightings
-from smeg.model.devices.static_clients import LABEL, StaticClient, published
+from smeg.model.devices import handshake_reports
+from smeg.model.devices.device_list import LABEL, Device, published_devices
 from smeg.model.membership.annex_table import Annexes, labelled
 
 
@@ -16,11 +16,13 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
     old = view.facts.annexes
     if new is old:
         return
-    has_new_sightings = labelled(old, sightings.LABEL) is not labelled(new, sightings.LABEL)
+    has_new_sightings = labelled(old, handshake_reports.LABEL) is not labelled(new, handshake_reports.LABEL)
     for peer in sorted({*labelled(old, LABEL), *labelled(new, LABEL)}):
         if peer not in view.table or (old.get(peer) is new.get(peer) and not has_new_sightings):
             continue
-        before, after = ({device.name: device for device in published(each.get(peer, {}))} for each in (old, new))
+        before, after = (
+            {device.name: device for device in published_devices(each.get(peer, {}))} for each in (old, new)
+        )
         where = f"on {view.display_name(peer)}"
         for name in sorted(before.keys() - after.keys()):
             yield "device-removed", name, where
@@ -45,7 +47,9 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
                 yield "device-connected", name, f"for the first time, to {view.display_name(connected_to)}"
 
 
-def _handshake_peer(annexes: Annexes, first_peer: NodeKey, device: StaticClient) -> NodeKey | None:
+def _handshake_peer(annexes: Annexes, primary_peer: NodeKey, device: Device) -> NodeKey | None:
     """The device's primary or backup peer, if that has ever reported a handshake with the device."""
-    peers = (first_peer,) if device.details is None else (first_peer, NodeKey(device.details.spare))
-    return next((peer for peer in peers if sightings.sighting(annexes, peer, device.wireguard).at), None)
+    peers = (primary_peer,) if device.details is None else (primary_peer, NodeKey(device.details.spare))
+    return next(
+        (peer for peer in peers if handshake_reports.published_report(annexes, peer, device.wireguard).at), None
+    )

@@ -18,10 +18,10 @@ from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.interface.wg_quick import ALL_MESHES
 from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import MESH_DNS, RANGES, FileInputs, FileOptions
 from smeg.model.devices.networks import Network, disjoint_from, is_within, merged, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
-from smeg.model.devices.static_clients import StaticClient
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
 _FROM_EXPORT = "its file is from `export --static`, and may lack DNS and newer subnets"
@@ -54,7 +54,7 @@ class DeviceFiles:
             "port": plan.listen_port,
         }
 
-    def stale_reasons(self, peer: NodeKey, device: StaticClient, *, has_ipv4: bool) -> list[str]:
+    def stale_reasons(self, peer: NodeKey, device: Device, *, has_ipv4: bool) -> list[str]:
         """The reasons why a device needs a new file. `peer` is the peer that added the device."""
         details = device.details
         if details is None:

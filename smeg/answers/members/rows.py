@@ -1,6 +1,6 @@
 """Builds the rows of `members`, `device list` and `list-meshes`. `smeg/commands/` documents their fields.
 
-A device has a primary peer (`first_peer`), and may have a backup peer (`spare`). Every `wall` is Unix time.
+A device has a primary peer (`primary_peer`), and may have a backup peer (`spare`). Every `wall` is Unix time.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.gossip_versions import Since
 from smeg.local.admin.granting import grant_as_json
+from smeg.model.devices.device_list import Device, backup_peer_of
+from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.numbers import why_without_ipv4
-from smeg.model.devices.sightings import sighting
-from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.membership.role_reasons import role_reason
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
@@ -147,13 +147,13 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "address": str(address),
             "ipv4": str(ipv4[address]) if address in ipv4 else None,
             "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, device),
-            "tags": sorted(tags_of_device(device.first_peer or peer, device, facts.settings.merged_states)),
+            "tags": sorted(tags_of_device(device.primary_peer or peer, device, facts.settings.merged_states)),
             "state": (state := _device_state(view, own, peer, device.wireguard)),
             "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),
             "peer": node_id(peer),
-            "first_peer": view.display_name(device.first_peer or peer),
-            "spare": view.display_name(spare) if (spare := spare_of(device, view.table)) else None,
+            "first_peer": view.display_name(device.primary_peer or peer),
+            "spare": view.display_name(spare) if (spare := backup_peer_of(device, view.table)) else None,
             "disabled": (is_disabled := device.details is not None and device.details.disabled),
             "connected": not is_disabled and _is_connected(view, peer, device.wireguard),
             "last_connected": (last_connected := _last_connected(view, peer, device, wall)),
@@ -161,9 +161,9 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "last_seen": None if presence == "online" else _device_last_seen(view, peer, device, last_connected),
             "wireguard": wireguard_text(device.wireguard),
             "expires": device.expires,
-            "added_here": (device.first_peer or peer) == own,
+            "added_here": (device.primary_peer or peer) == own,
             "uses_exit": device.details is not None and device.details.exit,
-            "outdated": files.stale_reasons(device.first_peer or peer, device, has_ipv4=address in ipv4),
+            "outdated": files.stale_reasons(device.primary_peer or peer, device, has_ipv4=address in ipv4),
             **_traffic(view.peer_stats.get(device.wireguard)),
         }
         for address, (peer, device) in facts.devices.items()
@@ -171,10 +171,10 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
 
 
 def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
-    return peer not in view.pruned and sighting(view.facts.annexes, peer, wireguard).connected
+    return peer not in view.pruned and published_report(view.facts.annexes, peer, wireguard).connected
 
 
-def _device_presence(view: MeshView, peer: NodeKey, device: StaticClient) -> Presence:
+def _device_presence(view: MeshView, peer: NodeKey, device: Device) -> Presence:
     if device.details is not None and device.details.disabled:
         return "disabled"
     if peer in view.pruned:
@@ -185,17 +185,17 @@ def _device_presence(view: MeshView, peer: NodeKey, device: StaticClient) -> Pre
     return "online" if _is_connected(view, peer, device.wireguard) else "offline"
 
 
-def _device_last_seen(view: MeshView, peer: NodeKey, device: StaticClient, last_connected: int | None) -> int | None:
+def _device_last_seen(view: MeshView, peer: NodeKey, device: Device, last_connected: int | None) -> int | None:
     """A device that was connected when its peer went offline was last seen together with the peer."""
     is_peer_silent = view.state_of(peer) in ("pruned", "unknown")
-    if is_peer_silent and sighting(view.facts.annexes, peer, device.wireguard).connected:
+    if is_peer_silent and published_report(view.facts.annexes, peer, device.wireguard).connected:
         return view.last_seen(peer)
     return last_connected
 
 
-def _last_connected(view: MeshView, peer: NodeKey, device: StaticClient, wall: int) -> int | None:
-    peers = {device.first_peer or peer, spare_of(device, view.table) or peer}
-    times = [sighting(view.facts.annexes, each, device.wireguard).at for each in peers]
+def _last_connected(view: MeshView, peer: NodeKey, device: Device, wall: int) -> int | None:
+    peers = {device.primary_peer or peer, backup_peer_of(device, view.table) or peer}
+    times = [published_report(view.facts.annexes, each, device.wireguard).at for each in peers]
     if (tunnel := view.peer_stats.get(device.wireguard)) is not None and tunnel.age is not None:
         times.append(round(wall - tunnel.age))
     return min(max(times), wall) or None

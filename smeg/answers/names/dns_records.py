@@ -18,7 +18,7 @@ from smeg.errors import Problem
 from smeg.gossip_versions import Since
 from smeg.messages import CheckResult, DnsRecordsApplied
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.settings.dns_records import DnsRecord, Machine, full_name
+from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.names.external_domains import ExternalDomains
 from smeg.names.hosts_file import may_be_written
 from smeg.names.record_warnings import old_version_warnings
@@ -64,7 +64,7 @@ class NamesReport:
         self._services = services
         self._is_applied = is_applied
         self._lacks_upstream = lacks_upstream
-        self._records = view.facts.settings.given_names
+        self._records = view.facts.settings.dns_records
 
     def listed(self) -> NameList:
         view = self._view
@@ -127,15 +127,15 @@ class NamesReport:
         return {
             "name": full_name(name.key, self._zone),
             "forwarded": name.is_forwarded,
-            "target": str(target.address) if isinstance(target, Machine) else self._view.display_name(target),
-            "node": None if isinstance(target, Machine) else node_id(target),
-            "site": target.site if isinstance(target, Machine) else name.forwarding.site or None,
+            "target": str(target.address) if isinstance(target, SubnetHost) else self._view.display_name(target),
+            "node": None if isinstance(target, SubnetHost) else node_id(target),
+            "site": target.site if isinstance(target, SubnetHost) else name.forwarding.site or None,
             "servers": [each.text(self._view.display_name) for each in name.servers] if name.is_forwarded else [],
             "state": self._state(name),
         }
 
-    def _exists(self, target: NodeKey | Machine) -> bool:
-        if isinstance(target, Machine):
+    def _exists(self, target: NodeKey | SubnetHost) -> bool:
+        if isinstance(target, SubnetHost):
             return self._view.facts.sites.address_of(target) is not None
         return target in self._view.table
 
@@ -156,7 +156,7 @@ class NamesReport:
         return "active" if result is CheckResult.FOUND else "not-found"
 
     def _fits_hosts_file(self, name: DnsRecord) -> bool:
-        address = self._view.facts.sites.address_of(name.target) if isinstance(name.target, Machine) else None
+        address = self._view.facts.sites.address_of(name.target) if isinstance(name.target, SubnetHost) else None
         return name.is_exact and (address is None or may_be_written(address))
 
     def _lookup_result(self, name: DnsRecord) -> CheckResult | None:

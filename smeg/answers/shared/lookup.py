@@ -19,7 +19,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
-from smeg.model.settings.dns_records import DnsRecord, Machine, full_name, key_of
+from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name, key_of
 from smeg.names.external_domains import ExternalDomains
 
 Views = Mapping[str, MeshView]
@@ -72,7 +72,7 @@ class Lookup(Struct, frozen=True):
         if not self._is_accepted(match):
             message = f"{name} is a name of {view.name} in a domain that this host has not accepted"
             raise LocalError("unknown-node", message, f"run `sudo smeg-cli name accept {view.name} {match.name.base}`")
-        if not isinstance(target, Machine):
+        if not isinstance(target, SubnetHost):
             if target in view.table:
                 return target
             message = f"{name} points to a node that is no longer a member"
@@ -103,7 +103,7 @@ class Lookup(Struct, frozen=True):
         for view in self.views.values():
             with suppress(ValueError):
                 key = key_of(text, (view.name, view.id), self.zone)
-                if (name := view.facts.settings.given_names.covering(key)) is not None:
+                if (name := view.facts.settings.dns_records.covering(key)) is not None:
                     yield RecordMatch(view, name)
 
     def _is_accepted(self, match: RecordMatch) -> bool:

@@ -18,7 +18,7 @@ from smeg.documents.endpoints import may_be_public_ipv4
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
-from smeg.model.devices.static_clients import published
+from smeg.model.devices.device_list import published_devices
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.tunnels import NOT_ALIVE
@@ -100,7 +100,7 @@ def _provided_services(view: MeshView, member: Member) -> Iterator[str]:
         yield "an exit node"
     if prefixes - {DEFAULT} or member.key in view.facts.shares:
         yield "shared subnets"
-    if published(annexes):
+    if published_devices(annexes):
         yield "devices"
     if member.record.profile.services:
         yield "services"

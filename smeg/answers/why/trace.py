@@ -169,9 +169,9 @@ class Tracer:
 
     def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to a device, through the peer that serves it."""
-        first_peer, device = view.facts.at(self._wall).devices.get(to, (self._own, None))
+        primary_peer, device = view.facts.at(self._wall).devices.get(to, (self._own, None))
         if device is not None and device.details is not None and device.details.disabled:
-            raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(first_peer)}")
+            raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(primary_peer)}")
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
         # A device of this node is a WireGuard peer whose only IPv6 AllowedIP is its own address.

@@ -37,7 +37,7 @@ from smeg.commands.devices import (
 )
 from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
-from smeg.model.devices.static_clients import NEVER
+from smeg.model.devices.device_list import NEVER
 from smeg.steps.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
 from smeg.steps.devices import NewFiles, new_device, own_device_name, remove_device
 

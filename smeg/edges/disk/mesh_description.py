@@ -21,7 +21,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.profile import NodeProfile, read_profile
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
-from smeg.model.devices.static_clients import StaticClient, read_clients
+from smeg.model.devices.device_list import Device, read_devices
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.daemon import MESH_NEWER
@@ -66,7 +66,7 @@ class Description(Struct, frozen=True):
     admission: tuple[bytes, ...]
     contacts: tuple[Contact, ...]
     profile: NodeProfile
-    statics: tuple[StaticClient, ...]
+    statics: tuple[Device, ...]
     planned_overlap: int
     """`PlannedKey.overlap`; 0 if there is no planned key."""
     former: tuple[str, int, int]
@@ -174,7 +174,7 @@ def parse(data: bytes, mesh: str) -> Description:
         tuple(_decode_bytes(document) for document in admission),
         tuple(_contact(contact) for contact in contacts),
         _profile(rest.get("card", {})),
-        read_clients(rest.get("statics", [])),
+        read_devices(rest.get("statics", [])),
         overlap,
         former,
         *_restored(rest.get("restored")),

@@ -1,7 +1,7 @@
 """Handles the commands by which an admin adds and removes DNS records and split DNS domains.
 
-All records are one mesh-wide setting: a last-writer-wins map from a record's key to a `Decision`, which has the record
-or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone.
+All records are one mesh-wide setting: a last-writer-wins map from a record's key to a `RecordWrite`, which has the
+record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone.
 """
 
 from __future__ import annotations
@@ -29,9 +29,17 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.settings import forwardings
-from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, Forwarding, full_name, key_of
-from smeg.model.settings.name_merging import SETTING, Decision, pack
+from smeg.model.settings import split_dns_options
+from smeg.model.settings.dns_records import (
+    MAX_NAMES,
+    WILDCARD,
+    DnsRecord,
+    DnsRecords,
+    SplitDnsOptions,
+    full_name,
+    key_of,
+)
+from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
 from smeg.names.external_domains import endpoint_names
 from smeg.names.record_warnings import access_denied_warning, incomplete_name_warnings, old_version_warnings
 
@@ -108,7 +116,7 @@ class DnsRecordCommands:
         return full_name(key, f"{self._directory.mesh_name}.{self._zone}")
 
     def _put_record(self, name: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
-        current = self._directory.facts.settings.given_names.by_key
+        current = self._directory.facts.settings.dns_records.by_key
         if name.is_outside and (name.base == self._zone or closest(name.base, self._mesh_zones)):
             raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")
         if name.key not in current:
@@ -130,7 +138,7 @@ class DnsRecordCommands:
                 raise LocalError("name-taken", message, "choose another name")
         label, _, peer = key.partition(".")
         for serving, device in self._context.facts.devices.values():
-            if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
+            if device.name == label and (key == label or peer in names_of(members[device.primary_peer or serving])):
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
     def _sign_decision(self, key: str, name: DnsRecord | None) -> Change[ChangedName]:
@@ -152,7 +160,7 @@ class DnsRecordCommands:
         at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
 
         def value(number: int) -> bytes:
-            decisions = {**merged.decisions, key: Decision(key, name, (admin, number), at)}
+            decisions = {**merged.decisions, key: RecordWrite(key, name, (admin, number), at)}
             packed = pack(decisions)
             if len(packed) > MAX_VALUE_BYTES:
                 packed = pack({its_key: each for its_key, each in decisions.items() if each.name is not None})
@@ -161,17 +169,17 @@ class DnsRecordCommands:
             return packed
 
         signed = signer.sign_change(self._directory.setting(SETTING), value)
-        if name is None or name.forwarding == Forwarding():
+        if name is None or name.forwarding == SplitDnsOptions():
             return Change(documents=signed.documents, response=response)
         # Publish the port, site and second server first, so that members rarely have the domain without them.
         documents = *self._sign_forwarding(name, (admin, signed.number)), *signed.documents
         return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
     def _sign_forwarding(self, name: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
-        directory, state = self._directory, self._directory.setting(forwardings.SETTING)
+        directory, state = self._directory, self._directory.setting(split_dns_options.SETTING)
         merged = directory.facts.settings.merged_names
-        others = forwardings.still_needed(directory.setting(SETTING), merged, state.concurrent)
-        packed = forwardings.pack({**others, (name.key, change): name.forwarding})
+        others = split_dns_options.still_needed(directory.setting(SETTING), merged, state.concurrent)
+        packed = split_dns_options.pack({**others, (name.key, change): name.forwarding})
         if len(packed) > MAX_VALUE_BYTES:
             raise _too_many(f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes")
         return self._context.setting_signer.sign_change(state, lambda _: packed).documents

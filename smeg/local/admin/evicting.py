@@ -20,7 +20,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
-from smeg.documents.removes import LastingEviction, NodeEviction, key_prefixes, read_as_eviction, seal_evict
+from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction, seal_evict
 from smeg.errors import LocalError
 from smeg.local.admin.admins import remove_if_admin
 from smeg.local.admin.evicting_devices import evict_device
@@ -108,7 +108,7 @@ def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: b
 
 
 def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
-    """The admin's certificate, and the eviction in two formats: that of release 0.1, and `LastingEviction`."""
+    """The admin's certificate, and the eviction in two formats: that of release 0.1, and `PermanentEviction`."""
     admin, seed = context.authority.admin()
     target = effects.target
     if len(effects.kept) > MAX_LIST_ENTRIES:
@@ -134,7 +134,7 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
     """An earlier eviction of this node in the format of release 0.1 only, which the new one would overwrite."""
     earlier = directory.facts.settings.documents.get(node)
-    lasting = {each.invite for each in directory.documents(LastingEviction) if each.subject == node}
+    lasting = {each.invite for each in directory.documents(PermanentEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in lasting else None
 
 

@@ -13,14 +13,14 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
+from smeg.model.devices.device_list import Device
 from smeg.model.devices.evictions import LABEL as EVICTED
-from smeg.model.devices.evictions import MAX_EVICTED, evictions, read_evictions, setting_name, setting_value
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.evictions import MAX_EVICTED, read_evictions, setting_name, setting_value, signed_body
 from smeg.model.mesh_facts import MeshFacts
 from smeg.schedule import Schedule
 
 
-def evict_device(context: MeshContext, peer: NodeKey, client: StaticClient, reason: str = "") -> Change[Evicted]:
+def evict_device(context: MeshContext, peer: NodeKey, client: Device, reason: str = "") -> Change[Evicted]:
     mesh, annexes = context.mesh, context.publisher.annexes
     response: Evicted = {
         "evicted": client.name,
@@ -37,11 +37,11 @@ def evict_device(context: MeshContext, peer: NodeKey, client: StaticClient, reas
         return Change(response={**response, "changed": False})
     keys = keys_to_evict(context.facts, before, client)
     documents = _sign_setting(context, client.wireguard, reason)
-    annexes.set(EVICTED, evictions(mesh, *context.authority.admin(), keys))
+    annexes.set(EVICTED, signed_body(mesh, *context.authority.admin(), keys))
     return Change(documents=documents, response=response, waits_for_annexes=True, retry=True)
 
 
-def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: StaticClient) -> frozenset[bytes]:
+def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: Device) -> frozenset[bytes]:
     """The keys from `before` and that of `client`. If they do not fit into one annex, keys that no peer lists any more
     are dropped. Raises `LocalError`."""
     keys = before | {client.wireguard}
@@ -77,7 +77,7 @@ class DeviceEvictionUpgrade(Behaviour):
 def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[bytes, ...]:
     directory = context.directory
     names = (
-        f"{client.name}.{directory.members[client.first_peer or peer].record.name}"
+        f"{client.name}.{directory.members[client.primary_peer or peer].record.name}"
         for peer, client in context.facts.devices.values()
         if client.wireguard == key
     )

@@ -74,7 +74,7 @@ def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) 
     if not requested or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, member.certified.joined_with)
-    state = context.directory.setting(tags.of_member(member.key))
+    state = context.directory.setting(tags.member_setting_name(member.key))
     return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)
 
 

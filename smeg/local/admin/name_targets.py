@@ -1,6 +1,6 @@
 """Resolves the target that an admin gives for a DNS record, or for the DNS servers of a split DNS domain.
 
-A target is a member, given by name, FQDN, id or address, or a `Machine`: a host in a subnet that a member shares. A
+A target is a member, given by name, FQDN, id or address, or a `SubnetHost`: a host in a subnet that a member shares. A
 *site* is the label that tells overlapping shared subnets apart.
 """
 
@@ -17,7 +17,7 @@ from smeg.domains import without_zone
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member, member_at
-from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsServer, Forwarding, Machine
+from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsServer, SplitDnsOptions, SubnetHost
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
@@ -38,7 +38,7 @@ class TargetFinder:
 
     def name(self, key: str, text: str) -> DnsRecord:
         target = self._find(text)
-        if self._site and not isinstance(target, Machine):
+        if self._site and not isinstance(target, SubnetHost):
             raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")
         return DnsRecord(key, target)
 
@@ -48,9 +48,9 @@ class TargetFinder:
             raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
         if self._site and self._site not in self._context.facts.sites.names:
             raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
-        # A `Machine` carries its own site.
-        has_member = any(each is not None and not isinstance(each.host, Machine) for each in (first, second))
-        return DnsRecord(key, first.host, True, Forwarding(first.port, second, self._site if has_member else ""))
+        # A `SubnetHost` carries its own site.
+        has_member = any(each is not None and not isinstance(each.host, SubnetHost) for each in (first, second))
+        return DnsRecord(key, first.host, True, SplitDnsOptions(first.port, second, self._site if has_member else ""))
 
     def _server(self, text: str) -> DnsServer:
         parts = _WITH_PORT.fullmatch(text.strip())
@@ -61,7 +61,7 @@ class TargetFinder:
             raise LocalError("bad-argument", f"{port[:20]!r} is not a port", "write a server such as 192.168.1.1:5353")
         return DnsServer(self._find(host), int(port))
 
-    def _find(self, text: str) -> NodeKey | Machine:
+    def _find(self, text: str) -> NodeKey | SubnetHost:
         text = without_zone(text.strip().removeprefix("[").removesuffix("]"), self._zones)
         if (member := member_at(self._context, text)) is not None:
             return member.key
@@ -73,7 +73,7 @@ class TargetFinder:
                 return self._machine(IPv4Address(label.replace("-", ".")), site)
         return find_member(self._context.directory, text).key
 
-    def _machine(self, address: IPv4Address | IPv6Address, site: str) -> Machine:
+    def _machine(self, address: IPv4Address | IPv6Address, site: str) -> SubnetHost:
         if isinstance(address, IPv6Address):
             hint = "give a member, or the IPv4 address of a machine in a shared subnet"
             raise LocalError("bad-argument", f"no member has the address {address}", hint)
@@ -92,7 +92,7 @@ def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
     """The names of the members that the access rules block from a DNS server by UDP or by TCP."""
     directory, facts, host = context.directory, context.facts, server.host
     rules = rules_of(facts.settings.rules.setting)
-    address = facts.sites.address_of(host) if isinstance(host, Machine) else directory.all_members()[host].address
+    address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
     if rules.text is None or address is None:
         return []
     access = rules.access(known_entities(facts))

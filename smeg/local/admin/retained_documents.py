@@ -52,7 +52,7 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
     nodes, used = directory.ever_joined(), directory.users_by_invite().keys()
     invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
     surviving_invites = used | {key for key, each in invites if each.issuer not in certificates}
-    used_tags = set(map(tags.of_invitation, used))
+    used_tags = set(map(tags.invitation_setting_name, used))
     for document in directory.facts.settings.documents.values():
         made_at = document.made_at if isinstance(document, SettingPart) else document.at
         if document.by in certificates and made_at <= until:
@@ -76,7 +76,7 @@ def _rank(
     match document:
         case AdminChange() | Confirmation():
             return _Rank.WHOLE_MESH
-        case SettingPart() if tags.is_of_invitation(document.setting) and document.setting not in used_tags:
+        case SettingPart() if tags.is_invitation_setting(document.setting) and document.setting not in used_tags:
             return _Rank.UNUSED_TOKEN
         case SettingPart() if (kind := kind_of_setting(document.setting)) is not None:
             return _RANKS[kind.importance]

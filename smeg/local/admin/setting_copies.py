@@ -95,7 +95,7 @@ class SettingCopies(Behaviour):
         return checked
 
     def _merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
+        for merge in filter(None, (kind.legacy_values for kind in KINDS)):
             for state, value in merge(states, mesh_and_signers(self._directory)):
                 yield partial(self._signer.sign_merge, state, value)
 

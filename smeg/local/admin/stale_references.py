@@ -16,7 +16,7 @@ from smeg.domains import DEFAULT_ZONE
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.dns_records import DnsRecord, Machine, full_name
+from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.rebinding import command_to_rebind, stale_names
 from smeg.rules.signed_rules import rules_of
@@ -70,8 +70,8 @@ class _Removal:
                 yield Problem("stale-tags", message, f"to give it these tags, run `{command}` here")
 
     def dns_records(self) -> Iterator[Problem]:
-        for record in self._settings.given_names.by_key.values():
-            hosts = (each.host for each in record.servers if not isinstance(each.host, Machine))
+        for record in self._settings.dns_records.by_key.values():
+            hosts = (each.host for each in record.servers if not isinstance(each.host, SubnetHost))
             if not (old := [self._removed[key].record.name for key in hosts if key in self._removed]):
                 continue
             name = full_name(record.key, f"{self._mesh}.{DEFAULT_ZONE}") if "." in record.key else record.key

@@ -15,8 +15,8 @@ from smeg.gossip_versions import Since
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member, member_at
 from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import Device, backup_peer_of
 from smeg.model.devices.proofs import is_proven
-from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
@@ -24,22 +24,20 @@ MAX_BACKUP_DEVICES = 64
 """Devices for which one peer can be the backup."""
 
 
-def devices_backed_by(
-    spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, StaticClient]]
-) -> list[StaticClient]:
+def devices_backed_by(spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, Device]]) -> list[Device]:
     """The devices with this backup peer, which serves only the first `MAX_BACKUP_DEVICES`. The list is round-robin by
     primary peer, so that no peer can crowd out the others."""
     counts = Counter[NodeKey | None]()
     ranked = []
     for _, client in devices:
-        if spare_of(client, members) == spare:
-            counts[client.first_peer] += 1
-            ranked.append((counts[client.first_peer], client))
+        if backup_peer_of(client, members) == spare:
+            counts[client.primary_peer] += 1
+            ranked.append((counts[client.primary_peer], client))
     return [client for _, client in sorted(ranked, key=lambda each: each[0])]
 
 
 def with_backup_peer(
-    context: MeshContext, details: DeviceDetails, name: str | None, renewed: StaticClient | None = None
+    context: MeshContext, details: DeviceDetails, name: str | None, renewed: Device | None = None
 ) -> DeviceDetails:
     """The details of a new device, with the peer of this name as its backup peer. Raises `LocalError`."""
     if not name:
@@ -48,7 +46,7 @@ def with_backup_peer(
     return replace(details, spare=spare.key, spare_wireguard=spare.certified.wireguard)
 
 
-def find_backup_peer(context: MeshContext, name: str, renewed: StaticClient | None) -> Member:
+def find_backup_peer(context: MeshContext, name: str, renewed: Device | None) -> Member:
     """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
     directory = context.directory
     spare = member_at(context, name) or find_member(directory, name)

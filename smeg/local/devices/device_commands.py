@@ -1,4 +1,4 @@
-"""Handles the commands that add, renew, disable and remove this peer's devices (`StaticClient`).
+"""Handles the commands that add, renew, disable and remove this peer's devices (`Device`).
 
 The list of devices is saved first. Then it is published in an annex, and the devices are added to this node's WireGuard
 interface. A device without `details` comes from the older command `export --static`.
@@ -45,19 +45,19 @@ from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
 from smeg.model.addressing.ipv4 import static_client_address
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.numbers import address_in_file
-from smeg.model.devices.static_clients import (
+from smeg.model.devices.device_list import (
     LABEL,
     LIFETIME,
     NEVER,
-    StaticClient,
+    Device,
+    backup_peer_of,
     bodies,
     body,
-    spare_of,
     still_valid,
-    with_client,
-    without_client,
+    with_device,
+    without_device,
 )
+from smeg.model.devices.numbers import address_in_file
 from smeg.replacing import replace
 
 _PEERS_SHOWN = 8
@@ -110,8 +110,8 @@ class DeviceCommands:
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
         default_expiry = NEVER if arguments.get("never_expires") else old.expires
         expires = context.wall() + lifetime if lifetime else default_expiry
-        others = without_client(self._committer.stored.statics, old.name)
-        *kept, new = clients = with_client(others, old.name, arguments["wireguard"], context.wall(), expires)
+        others = without_device(self._committer.stored.statics, old.name)
+        *kept, new = clients = with_device(others, old.name, arguments["wireguard"], context.wall(), expires)
         self._check_can_publish(clients)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
@@ -119,9 +119,7 @@ class DeviceCommands:
         documents = carry_over(context, old, new, arguments.get("tags", ()))
         return self._add_change((*kept, new), documents)
 
-    def _details(
-        self, client: StaticClient, arguments: AddDeviceRequest, renewed: StaticClient | None = None
-    ) -> DeviceDetails:
+    def _details(self, client: Device, arguments: AddDeviceRequest, renewed: Device | None = None) -> DeviceDetails:
         """The details that follow from the arguments, without an IPv4 address. Raises `LocalError`."""
         typed = normalize("NFC", arguments["name"]).strip()
         typed_name = typed if typed != client.name and typed.isprintable() else ""
@@ -130,17 +128,17 @@ class DeviceCommands:
         details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
         return with_config_file(self._context, details, arguments)
 
-    def _with_client(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[StaticClient, ...]:
+    def _with_client(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[Device, ...]:
         """This node's devices, with the new one appended. Raises `LocalError`."""
         self._check_is_peer()
         name, wall = label_or_text(arguments["name"]), self._context.wall()
         directory = self._context.directory
-        directory.facts.settings.given_names.check_is_free(name, directory.mesh_name)
-        clients = with_client(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
+        directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
+        clients = with_device(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
         self._check_can_publish(clients)
         return clients
 
-    def _check_can_publish(self, clients: tuple[StaticClient, ...]) -> None:
+    def _check_can_publish(self, clients: tuple[Device, ...]) -> None:
         """Raise `LocalError` unless the last of these devices, which is new, can be published."""
         if self._committer.stored.planned is not None:
             message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
@@ -152,7 +150,7 @@ class DeviceCommands:
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
 
-    def _add_change(self, clients: tuple[StaticClient, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
+    def _add_change(self, clients: tuple[Device, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
         mesh, publisher, added = self._context.mesh, self._context.publisher, clients[-1]
         response: AddedDevice = {
             "name": added.name,
@@ -164,7 +162,7 @@ class DeviceCommands:
             "remarks": [],
             "changed": True,
         }
-        if (spare := spare_of(added, self._context.directory.members)) is not None:
+        if (spare := backup_peer_of(added, self._context.directory.members)) is not None:
             response["spare"] = describe_backup_peer(self._context.directory.members[spare])
         return replace(self._list_change(clients, response), documents=documents)
 
@@ -172,7 +170,7 @@ class DeviceCommands:
     def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
         self._check_is_peer()
         before, name = self._committer.stored.statics, label_or_text(arguments["name"])
-        clients = without_client(before, name)
+        clients = without_device(before, name)
         keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
         if arguments.get("wireguard") not in (None, *keys):
             raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
@@ -186,7 +184,7 @@ class DeviceCommands:
     def enable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), disabled=False)
 
-    def _set_disabled(self, client: StaticClient, disabled: bool) -> Change[SwitchedDevice]:
+    def _set_disabled(self, client: Device, disabled: bool) -> Change[SwitchedDevice]:
         if client.details is None:
             message = f"{client.name} is from `export --static`, so it cannot be disabled or enabled"
             raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {client.name}`")
@@ -196,14 +194,14 @@ class DeviceCommands:
         clients = tuple(after if each is client else each for each in self._committer.stored.statics)
         return self._list_change(clients, response)
 
-    def _own_device(self, text: str) -> StaticClient:
+    def _own_device(self, text: str) -> Device:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
         context, name = self._context, ".".join(map(label_or_text, text.split(".")))
         for client in still_valid(self._committer.stored.statics, context.wall()):
             is_match = name in (client.name, f"{client.name}.{context.publisher.record.name}")
             if is_match and client.wireguard not in context.facts.evicted_devices:
                 return client
-        owners = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
+        owners = (client.primary_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
         peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
         hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
@@ -218,6 +216,6 @@ class DeviceCommands:
                 hint = f"run `smeg-cli device add {self._context.directory.mesh_name} {new_device}` on {peer}"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
 
-    def _list_change(self, clients: tuple[StaticClient, ...], response: R) -> Change[R]:
+    def _list_change(self, clients: tuple[Device, ...], response: R) -> Change[R]:
         files = replace(self._committer.stored, statics=clients)
         return Change(files=files, response=response, on_saved=lambda now: self.announce())

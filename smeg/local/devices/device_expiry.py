@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.model.devices.static_clients import NEVER, StaticClient, listed_by_anybody
+from smeg.model.devices.device_list import NEVER, Device, listed_by_anybody
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -23,7 +23,7 @@ MAX_REMEMBERED = 1024
 """Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
 
 
-def expired_here(context: MeshContext, clients: Iterable[StaticClient]) -> set[bytes]:
+def expired_here(context: MeshContext, clients: Iterable[Device]) -> set[bytes]:
     """The keys of those `clients` that this node, as their backup peer, has seen expire."""
     remembered = set(context.committer.stored.expired_devices)
     return {client.wireguard for client in clients if (client.expires, client.wireguard) in remembered}

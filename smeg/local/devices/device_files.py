@@ -16,13 +16,13 @@ from smeg.local.context import MeshContext
 from smeg.local.devices.backup_peers import describe_backup_peer, find_backup_peer
 from smeg.local.devices.better_peer import better_peer
 from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import FileInputs, FileOptions, best_endpoint
-from smeg.model.devices.static_clients import StaticClient
 from smeg.model.membership.name_resolution import names_of
 from smeg.replacing import replace
 
 
-def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: StaticClient | None) -> PreparedDevice:
+def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: Device | None) -> PreparedDevice:
     """`old` is the existing device, if it is getting a new key. Raises `LocalError`."""
     name = old.name if old is not None else label_or_text(arguments.get("name", ""))
     details = (old.details if old is not None else None) or DeviceDetails(b"")
@@ -55,7 +55,7 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: S
 
 def _others_with_name(context: MeshContext, name: str) -> list[str]:
     members, own = context.directory.members, context.directory.own
-    peers = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
+    peers = (client.primary_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
     return [
         *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
         *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),

@@ -11,8 +11,8 @@ from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.context import MeshContext
 from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import Device, listed_by_anybody
 from smeg.model.devices.numbers import choose_address
-from smeg.model.devices.static_clients import StaticClient, listed_by_anybody
 from smeg.model.settings import tags
 from smeg.replacing import replace
 
@@ -28,7 +28,7 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
 
 
 def grant_to_device(
-    context: MeshContext, peer: NodeKey, client: StaticClient, arguments: GrantRequest
+    context: MeshContext, peer: NodeKey, client: Device, arguments: GrantRequest
 ) -> Change[NodePermissions]:
     """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
     if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
@@ -44,11 +44,11 @@ def grant_to_device(
 
 
 def change_tags(
-    context: MeshContext, peer: NodeKey, client: StaticClient, requested: Iterable[str], revoke: bool = False
+    context: MeshContext, peer: NodeKey, client: Device, requested: Iterable[str], revoke: bool = False
 ) -> tuple[tuple[bytes, ...], list[str]]:
     """Sign the change of the tags of a device that `peer` has added. Returns the documents and the resulting tags.
     Raises `LocalError`, also if this node is no admin and something changes."""
-    state = context.directory.setting(tags.of_device(peer, client))
+    state = context.directory.setting(tags.device_setting_name(peer, client))
     before, checked = tags.merged_device_tags(client, state), tags.parse_tags(requested)
     after = tags.apply_change(before.tags, checked, revoke)
     if not checked or (after == before.tags and not before.overruled):

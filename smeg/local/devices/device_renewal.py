@@ -15,15 +15,15 @@ from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import change_tags, with_address
 from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import Device
 from smeg.model.devices.numbers import device_addresses
-from smeg.model.devices.static_clients import StaticClient
 from smeg.model.settings import tags
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.replacing import replace
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 
 
-def inherit_details(context: MeshContext, details: DeviceDetails, old: StaticClient) -> DeviceDetails:
+def inherit_details(context: MeshContext, details: DeviceDetails, old: Device) -> DeviceDetails:
     """The details for the new key, with those that carry over from the old one. An IPv4 address that has been lost to a
     conflict is replaced. Raises `LocalError`."""
     if old.details is None:
@@ -32,18 +32,16 @@ def inherit_details(context: MeshContext, details: DeviceDetails, old: StaticCli
     # The annexes may not yet show this node's latest changes, but its files do.
     own, address = context.directory.own, overlay_address(context.mesh, old.wireguard)
     devices = context.facts.devices
-    others = {at: (peer, each) for at, (peer, each) in devices.items() if (each.first_peer or peer) != own}
+    others = {at: (peer, each) for at, (peer, each) in devices.items() if (each.primary_peer or peer) != own}
     if address not in device_addresses(context.facts.network, {**others, address: (own, old)}):
         return with_address(context, details)
     return replace(details, ipv4=old.details.ipv4, added=old.details.added)
 
 
-def carry_over(
-    context: MeshContext, old: StaticClient, new: StaticClient, new_tags: Iterable[str]
-) -> tuple[bytes, ...]:
+def carry_over(context: MeshContext, old: Device, new: Device, new_tags: Iterable[str]) -> tuple[bytes, ...]:
     """The documents that move the tags and the rules from the old key to the new key. Raises `LocalError`."""
     own = context.directory.own
-    old_tags = tags.merged_device_tags(old, context.directory.setting(tags.of_device(own, old))).tags
+    old_tags = tags.merged_device_tags(old, context.directory.setting(tags.device_setting_name(own, old))).tags
     rules = _rules_with_new_key(context, old, new)
     if (old_tags or rules is not None) and not context.authority.is_admin():
         what = "its tags" if old_tags else "the rules that name it"
@@ -61,7 +59,7 @@ def carry_over(
     return tuple(dict.fromkeys(documents))
 
 
-def _rules_with_new_key(context: MeshContext, old: StaticClient, new: StaticClient) -> SignedRules | None:
+def _rules_with_new_key(context: MeshContext, old: Device, new: Device) -> SignedRules | None:
     """None if the rules do not name the device. Raises `LocalError` if a user has to change the rules first, or if they
     are on trial (applied but not confirmed yet)."""
     state = context.directory.setting(SETTING)

@@ -1,8 +1,8 @@
 """Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
 Of a device's two peers, the one with the higher epoch number (`turn`) is active. When the device connects to the
-standby peer, that peer takes over by raising its epoch. Epochs and handshake times (`Sighting`) are published in an
-annex, which also preserves them across a restart. It changes on each connect or disconnect, and otherwise hourly.
+standby peer, that peer takes over by raising its epoch. Epochs and handshake times (`HandshakeReport`) are published in
+an annex, which also preserves them across a restart. It changes on each connect or disconnect, and otherwise hourly.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.devices.backup_peers import MAX_BACKUP_DEVICES, devices_backed_by
 from smeg.local.devices.device_expiry import expired_here
-from smeg.model.devices import sightings as device_sightings
-from smeg.model.devices.sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
-from smeg.model.devices.static_clients import MAX_STATIC, StaticClient, valid_listing
+from smeg.model.devices import handshake_reports as device_sightings
+from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, valid_listing
+from smeg.model.devices.handshake_reports import MAX_EPOCH, NO_HANDSHAKE, HandshakeReport, published_report
 from smeg.problems.members import DEVICE_CONTESTED, TOO_MANY_STATIC
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
@@ -36,12 +36,12 @@ class ServedDevices(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
-        self._own: tuple[StaticClient, ...] = ()
+        self._own: tuple[Device, ...] = ()
         self._served = m.DevicesServed(context.mesh, ())
         self._seen = m.DevicesSeen(context.mesh, {}, {})
-        self._sightings: Mapping[bytes, Sighting] = {}
+        self._sightings: Mapping[bytes, HandshakeReport] = {}
         """The contents of the annex, which may not be published yet."""
-        max_devices = MAX_STATIC + MAX_BACKUP_DEVICES
+        max_devices = MAX_DEVICES_PER_PEER + MAX_BACKUP_DEVICES
         self._takeovers = TokenBuckets(1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, None, max_devices)
         self._is_outdated = False
         self._update_at: float | None = None
@@ -53,7 +53,7 @@ class ServedDevices(Behaviour):
         elif isinstance(message, m.DevicesSeen):
             self._seen, self._update_at = message, now
 
-    def serve(self, own: tuple[StaticClient, ...]) -> m.DevicesServed:
+    def serve(self, own: tuple[Device, ...]) -> m.DevicesServed:
         """Recompute the served devices. `own` are this node's saved devices."""
         context, directory = self._context, self._directory
         self._own, self._is_outdated = own, False
@@ -65,7 +65,7 @@ class ServedDevices(Behaviour):
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = own_keys | {client.wireguard for client in context.backup_devices}
         standby = {
-            client.wireguard: sighting(directory.facts.annexes, peer, client.wireguard).turn
+            client.wireguard: published_report(directory.facts.annexes, peer, client.wireguard).turn
             for peer, client in devices
             if client.wireguard in keys and peer != directory.own and self._has_two_peers(client)
         }
@@ -75,8 +75,8 @@ class ServedDevices(Behaviour):
         self._update_at = 0.0 if keys or self._sightings else None
         return self._served
 
-    def _has_two_peers(self, client: StaticClient) -> bool:
-        return client.details is not None and self._directory.own in (client.first_peer, client.details.spare)
+    def _has_two_peers(self, client: Device) -> bool:
+        return client.details is not None and self._directory.own in (client.primary_peer, client.details.spare)
 
     def act(self, schedule: Schedule) -> list[Message]:
         before = self._served
@@ -94,24 +94,24 @@ class ServedDevices(Behaviour):
         self._sightings = current if any(_is_worth_publishing(before[key], current[key]) for key in keys) else before
         self._context.publisher.annexes.set(device_sightings.LABEL, device_sightings.body(self._sightings))
 
-    def _last_sighting(self, key: bytes) -> Sighting:
+    def _last_sighting(self, key: bytes) -> HandshakeReport:
         """After a restart, or the loss of the database, only the published annex has the last sighting."""
-        published = sighting(self._directory.facts.annexes, self._directory.own, key)
-        last = self._sightings.get(key, NOT_SEEN)
-        return published if last == NOT_SEEN or published.turn > last.turn else last
+        published = published_report(self._directory.facts.annexes, self._directory.own, key)
+        last = self._sightings.get(key, NO_HANDSHAKE)
+        return published if last == NO_HANDSHAKE or published.turn > last.turn else last
 
-    def _advance_sighting(self, key: bytes, last: Sighting, wall: int, now: float) -> Sighting:
+    def _advance_sighting(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
         turn, other_turn = last.turn, self._served.standby.get(key)
         if other_turn is not None and self._seen.calling.get(key) == other_turn and turn <= other_turn:
             if self._takeovers.take(key, now):
-                turn = min(other_turn + 1, MAX_TURN)
+                turn = min(other_turn + 1, MAX_EPOCH)
             else:
                 self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
         at = self._seen.handshakes.get(key, last.at)
         remaining = at + GONE_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:
             self._schedule_update(now + remaining)
-        return Sighting(turn, at, remaining > 0)
+        return HandshakeReport(turn, at, remaining > 0)
 
     def _schedule_update(self, at: float) -> None:
         self._update_at = at if self._update_at is None else min(self._update_at, at)
@@ -132,7 +132,7 @@ class ServedDevices(Behaviour):
                 yield DEVICE_CONTESTED.problem(message, name=name)
 
 
-def _is_worth_publishing(before: Sighting, now: Sighting) -> bool:
+def _is_worth_publishing(before: HandshakeReport, now: HandshakeReport) -> bool:
     return (before.turn, before.connected) != (now.turn, now.connected) or abs(now.at - before.at) >= REFRESH_SECONDS
 
 

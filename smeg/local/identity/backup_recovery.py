@@ -19,9 +19,9 @@ from smeg.local.contacts import introduce
 from smeg.local.context import MeshContext
 from smeg.local.identity.restore_annex import LABEL, body, restored_at
 from smeg.local.record import sign_with_counter_jump
+from smeg.model.devices.device_list import LABEL as STATIC
+from smeg.model.devices.device_list import published_devices
 from smeg.model.devices.evictions import LABEL as EVICTED
-from smeg.model.devices.static_clients import LABEL as STATIC
-from smeg.model.devices.static_clients import published
 from smeg.problems.members import REPLACED
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -104,7 +104,7 @@ class BackupRecovery:
         files = replace(
             stored,
             profile=record.profile,
-            statics=published(annexes) if STATIC in annexes else stored.statics,
+            statics=published_devices(annexes) if STATIC in annexes else stored.statics,
             restored=max(stored.restored, self._last_restored_at() + 1),
             stale=False,
         )

@@ -32,7 +32,7 @@ from smeg.local.identity.identity_challenges import (
     unseal,
 )
 from smeg.local.startup import Keys
-from smeg.membership.double_counters import COUNTER_SKIP
+from smeg.membership.reused_counters import COUNTER_SKIP
 from smeg.rate_limits import TokenBuckets
 from smeg.replacing import replace
 from smeg.schedule import Schedule

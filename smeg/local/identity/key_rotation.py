@@ -22,7 +22,7 @@ from smeg.interface.interface_names import interface_name
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
-from smeg.model.devices.static_clients import still_valid
+from smeg.model.devices.device_list import still_valid
 from smeg.model.membership.key_rotation import LABEL, KeyRequest, PlannedKey, PreviousKey
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace

@@ -187,7 +187,7 @@ class OwnProfile(Behaviour):
 def _check_alias_is_free(context: MeshContext, alias: str) -> None:
     """Raise `LocalError` if the alias is the name of a DNS record, or the alias or name of another member."""
     directory = context.directory
-    directory.facts.settings.given_names.check_is_free(alias, directory.mesh_name, "alias-taken")
+    directory.facts.settings.dns_records.check_is_free(alias, directory.mesh_name, "alias-taken")
     own = directory.members.get(directory.own)
     for member in directory.members.values():
         name = member.record.name

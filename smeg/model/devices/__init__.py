@@ -1,1 +1,1 @@
-"""Describes devices: phones and other plain WireGuard clients without a daemon. Begin with `static_clients.py`."""
+"""Describes devices: phones and other plain WireGuard clients without a daemon. Begin with `device_list.py`."""

@@ -1,6 +1,6 @@
 """Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
-The device's peer publishes them in one annex per device, so that the list of all its devices (`static_clients.py`)
+The device's peer publishes them in one annex per device, so that the list of all its devices (`device_list.py`)
 keeps the format of release 1.2. A device from `export --static` has no details. *File* means the device's WireGuard
 config file, and *spare* its backup peer, for which it has a second file.
 """

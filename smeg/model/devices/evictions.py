@@ -44,7 +44,7 @@ def setting_name(wireguard: bytes) -> str:
     return PREFIX + wireguard.hex()
 
 
-def evicted_key(setting: str) -> bytes | None:
+def key_in_setting_name(setting: str) -> bytes | None:
     """The WireGuard key in the name of a setting. None if the setting evicts no device."""
     match = _SETTING.fullmatch(setting)
     return bytes.fromhex(match[1]) if match else None
@@ -65,11 +65,11 @@ def name_and_reason(value: bytes) -> tuple[str, str]:
 
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
     """The WireGuard keys of the devices that these documents evict."""
-    keys = (evicted_key(each.setting) for each in admin_documents if isinstance(each, SettingPart))
+    keys = (key_in_setting_name(each.setting) for each in admin_documents if isinstance(each, SettingPart))
     return frozenset(filter(None, keys))
 
 
-def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:
+def signed_body(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:
     """The body of the annex that evicts the devices with these WireGuard keys. There may be at most `MAX_EVICTED`."""
     keys = sorted(devices)
     fields = {
@@ -80,7 +80,7 @@ def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterabl
     return orjson.dumps(fields)
 
 
-def evicted(
+def evicted_by_annexes(
     mesh: str, members: Container[NodeKey], annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
 ) -> frozenset[bytes]:
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""

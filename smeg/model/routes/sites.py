@@ -11,7 +11,7 @@ from ipaddress import IPv4Address, IPv4Network
 from msgspec import Struct
 
 from smeg.model.routes.shares import Location
-from smeg.model.settings.dns_records import Machine
+from smeg.model.settings.dns_records import SubnetHost
 
 
 class Sites(Struct, frozen=True):
@@ -20,14 +20,14 @@ class Sites(Struct, frozen=True):
     first_sites: Mapping[IPv4Network, str]
     """The site to which the real addresses of each shared subnet lead."""
 
-    def in_range(self, machine: Machine) -> IPv4Address | None:
+    def in_range(self, machine: SubnetHost) -> IPv4Address | None:
         """The address of a machine in the range of its site. None if its network has no range."""
         for (site, network), mesh_range in self.ranges.items():
             if site == machine.site and machine.address in network:
                 return mesh_range[int(machine.address) - int(network.network_address)]
         return None
 
-    def address_of(self, machine: Machine) -> IPv4Address | None:
+    def address_of(self, machine: SubnetHost) -> IPv4Address | None:
         """The address in the range, or else the real address. None if neither leads to the machine's site."""
         if (mapped := self.in_range(machine)) is not None:
             return mapped
@@ -39,11 +39,11 @@ class Sites(Struct, frozen=True):
     def names(self) -> list[str]:
         return sorted({*(site for site, _ in self.ranges), *self.first_sites.values()})
 
-    def machines_at(self, address: IPv4Address) -> list[Machine]:
+    def machines_at(self, address: IPv4Address) -> list[SubnetHost]:
         """The machines that members can reach and that have this address, either at their site or in its range."""
-        candidates = (Machine(site, address) for site in self.names)
+        candidates = (SubnetHost(site, address) for site in self.names)
         return [each for each in candidates if self.address_of(each) is not None] or [
-            Machine(site, network[int(address) - int(mesh_range.network_address)])
+            SubnetHost(site, network[int(address) - int(mesh_range.network_address)])
             for (site, network), mesh_range in self.ranges.items()
             if address in mesh_range
         ]

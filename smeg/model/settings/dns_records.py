@@ -29,7 +29,7 @@ DNS_PORT, MAX_PORT = 53, 65535
 _MACHINE_LABEL = re.compile(r"[0-9]{1,3}(-[0-9]{1,3}){3}")
 
 
-class Machine(Struct, frozen=True):
+class SubnetHost(Struct, frozen=True):
     """A host in a shared subnet: the subnet's named location, and the host's real address there."""
 
     site: str
@@ -37,17 +37,17 @@ class Machine(Struct, frozen=True):
 
 
 class DnsServer(Struct, frozen=True):
-    host: NodeKey | Machine
+    host: NodeKey | SubnetHost
     port: int = DNS_PORT
 
     def text(self, member_name: Callable[[NodeKey], str]) -> str:
         """The server as `name forward` takes it."""
-        host = str(self.host.address) if isinstance(self.host, Machine) else member_name(self.host)
+        host = str(self.host.address) if isinstance(self.host, SubnetHost) else member_name(self.host)
         return host if self.port == DNS_PORT else f"{host}:{self.port}"
 
 
-class Forwarding(Struct, frozen=True):
-    """The options of a split DNS domain that release 1.4 does not know. `forwardings.py` stores them."""
+class SplitDnsOptions(Struct, frozen=True):
+    """The options of a split DNS domain that release 1.4 does not know. `split_dns_options.py` stores them."""
 
     port: int = DNS_PORT
     """The port of the first server."""
@@ -58,10 +58,10 @@ class Forwarding(Struct, frozen=True):
 
 class DnsRecord(Struct, frozen=True):
     key: str
-    target: NodeKey | Machine
+    target: NodeKey | SubnetHost
     is_forwarded: bool = False
     """Whether the target is the DNS server for the name and for all names below it."""
-    forwarding: Forwarding = Forwarding()
+    forwarding: SplitDnsOptions = SplitDnsOptions()
 
     @property
     def servers(self) -> tuple[DnsServer, ...]:

@@ -77,7 +77,7 @@ def read_body(annexes: Mapping[str, Annex]) -> tuple[int, str]:
     return _read(annexes[LABEL].body if LABEL in annexes else b"")
 
 
-def equal_but_for_reports(before: Annexes, after: Annexes) -> bool:
+def differ_only_in_reports(before: Annexes, after: Annexes) -> bool:
     """Whether only annexes with `LABEL` differ. After new rules, every member publishes one."""
 
     def others(annexes: Annexes, author: NodeKey) -> dict[str, Annex]:

@@ -20,7 +20,7 @@ from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.documents.signed_settings import Setting, versions
 from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.setting_versions import Version, highest, read_versions
+from smeg.model.settings.setting_versions import Version, join_vector, read_versions
 from smeg.replacing import replace
 
 NamedChange = tuple[str, ChangeId]
@@ -94,7 +94,7 @@ class MergedState:
                 found[change.id] = ChangeVersion(change, version.setting)
             elif change.is_legacy:
                 # The vector of a release 1.2 change is an estimate. Join it with the estimate in the copy.
-                seen = highest([*known.change.seen.items(), *change.seen.items()])
+                seen = join_vector([*known.change.seen.items(), *change.seen.items()])
                 found[change.id] = replace(known, change=replace(known.change, seen=seen))
         return found
 
@@ -108,7 +108,7 @@ class MergedState:
     def concurrent(self) -> list[ChangeVersion]:
         """The changes that no other change supersedes, the winner first."""
         candidates = [each for each in self.changes.values() if not self._is_ended_trial(each)]
-        seen = highest(item for each in candidates for item in each.change.seen.items())
+        seen = join_vector(item for each in candidates for item in each.change.seen.items())
         concurrent = [each for each in candidates if not has_seen(seen, each.change.id)]
         if all(each.change.is_legacy for each in concurrent):
             return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)

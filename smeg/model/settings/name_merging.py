@@ -22,7 +22,7 @@ from smeg.dns_labels import label
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.documents.version_vectors import ChangeId, has_seen
-from smeg.model.settings.dns_records import DnsRecord, DnsRecords, Forwarding, Machine, checked_key
+from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost, checked_key
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.replacing import replace
 from smeg.untrusted_json import parse_json
@@ -34,11 +34,11 @@ MAX_UNPACKED = 1024 * 1024
 """In bytes."""
 _KEY_BYTES = 32
 _Index = Annotated[int, Meta(ge=0)]
-Forwardings = Mapping[tuple[str, ChangeId], Forwarding]
+OptionsByWrite = Mapping[tuple[str, ChangeId], SplitDnsOptions]
 """The options of split DNS domains, by the key and the change id of their decisions."""
 
 
-class Decision(Struct, frozen=True):
+class RecordWrite(Struct, frozen=True):
     key: str
     name: DnsRecord | None
     """None if the name was removed."""
@@ -48,7 +48,7 @@ class Decision(Struct, frozen=True):
 
 
 class MergedNames(Struct, frozen=True):
-    decisions: Mapping[str, Decision]
+    decisions: Mapping[str, RecordWrite]
     """The winning decision for each key."""
     lost: frozenset[str]
     """The keys for which a different concurrent decision has lost."""
@@ -77,13 +77,13 @@ class _Value(Struct):
     names: list[_Row]
 
 
-def names_in(decisions: Iterable[Decision]) -> DnsRecords:
+def records_in(decisions: Iterable[RecordWrite]) -> DnsRecords:
     return DnsRecords(each.name for each in decisions if each.name is not None)
 
 
-def merge(concurrent: Sequence[ChangeVersion], forwardings: Forwardings) -> MergedNames:
+def merge(concurrent: Sequence[ChangeVersion], forwardings: OptionsByWrite) -> MergedNames:
     versions = [(each.change, read) for each in concurrent if (read := unpack(each.setting.value)) is not None]
-    surviving: defaultdict[str, list[Decision]] = defaultdict(list)
+    surviving: defaultdict[str, list[RecordWrite]] = defaultdict(list)
     for _, decisions in versions:
         for key, each in decisions.items():
             if all(theirs.get(key) == each or not has_seen(change.seen, each.change) for change, theirs in versions):
@@ -93,18 +93,18 @@ def merge(concurrent: Sequence[ChangeVersion], forwardings: Forwardings) -> Merg
     return MergedNames(winners, lost, is_complete=len(versions) == len(concurrent))
 
 
-def _with_forwarding(decision: Decision, forwardings: Forwardings) -> Decision:
+def _with_forwarding(decision: RecordWrite, forwardings: OptionsByWrite) -> RecordWrite:
     name, forwarding = decision.name, forwardings.get((decision.key, decision.change))
     if name is None or not name.is_forwarded or forwarding is None:
         return decision
     return replace(decision, name=replace(name, forwarding=forwarding))
 
 
-def _rank(decision: Decision) -> tuple[bool, int, ChangeId]:
+def _rank(decision: RecordWrite) -> tuple[bool, int, ChangeId]:
     return decision.name is None, decision.at, decision.change
 
 
-def pack(decisions: Mapping[str, Decision]) -> bytes:
+def pack(decisions: Mapping[str, RecordWrite]) -> bytes:
     """The value of a version. It leaves out the oldest removals."""
     removals = sorted((each for each in decisions.values() if each.name is None), key=_rank)[-MAX_REMOVED:]
     admins: dict[bytes, int] = {}
@@ -119,13 +119,13 @@ def pack(decisions: Mapping[str, Decision]) -> bytes:
 
 
 @lru_cache(maxsize=16)
-def unpack(value: bytes) -> Mapping[str, Decision] | None:
+def unpack(value: bytes) -> Mapping[str, RecordWrite] | None:
     """The decisions in a version, by key. None if the version cannot be read."""
     try:
         content = msgspec.convert(parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)), _Value)
         targets = [read_target(each) for each in content.targets]
         return {
-            checked_key(row.key): Decision(
+            checked_key(row.key): RecordWrite(
                 row.key,
                 None if row.target is None else DnsRecord(row.key, targets[row.target], row.is_forwarded),
                 (content.admins[row.admin], row.version),
@@ -137,14 +137,14 @@ def unpack(value: bytes) -> Mapping[str, Decision] | None:
         return None
 
 
-def packed_target(target: NodeKey | Machine) -> PackedTarget:
-    if isinstance(target, Machine):
+def packed_target(target: NodeKey | SubnetHost) -> PackedTarget:
+    if isinstance(target, SubnetHost):
         return PackedTarget(site=target.site, address=str(target.address))
     return PackedTarget(target)
 
 
-def read_target(target: PackedTarget) -> NodeKey | Machine:
+def read_target(target: PackedTarget) -> NodeKey | SubnetHost:
     """Raises `ValueError`."""
     if len(target.member) == _KEY_BYTES:
         return NodeKey(target.member)
-    return Machine(label(target.site), IPv4Address(target.address))
+    return SubnetHost(label(target.site), IPv4Address(target.address))

@@ -14,10 +14,10 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import ipv4
-from smeg.model.devices.evictions import evicted_key, name_and_reason
-from smeg.model.settings import forwardings, tags
-from smeg.model.settings.dns_records import DNS_PORT, Machine
-from smeg.model.settings.name_merging import Decision, unpack
+from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
+from smeg.model.settings import split_dns_options, tags
+from smeg.model.settings.dns_records import DNS_PORT, SubnetHost
+from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
 
 MemberName = Callable[[NodeKey], str]
@@ -35,11 +35,11 @@ class HistoryLine(Struct, frozen=True):
     """The time and the number of the change, if it may be older than the version in which it is signed."""
 
 
-def by_number(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def generic_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     return (HistoryLine(each, f"version {each.version}") for each in versions)
 
 
-def of_ipv4(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def ipv4_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
         try:
             detail = f"network: {ipv4.parse_mesh_network(each.value.decode())}"
@@ -49,23 +49,23 @@ def of_ipv4(versions: Sequence[Setting], member_name: MemberName) -> Iterator[Hi
         yield HistoryLine(each, f"{detail}, signed again" if is_copy else detail)
 
 
-def of_tags(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     """Each line has all tags that the member, the device or the token had then."""
     for each in versions:
         owner, found = tags.owner_of(each.name), signed_tags(each.value)
         if owner and (each.causal_context is None or each.causal_context.original is None):
             detail = f"tags: {', '.join(sorted(found))}" if found else "no tags"
-            detail = f"for one of its devices, {detail}" if tags.is_of_device(each.name) else detail
+            detail = f"for one of its devices, {detail}" if tags.is_device_setting(each.name) else detail
             yield HistoryLine(each, detail, owner)
 
 
-def of_names(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     """A line for each write to a DNS record (a *decision*) that a stored version still contains.
 
     A version repeats the decisions of other admins, but does not prove who made them. So a line names the admin of a
     decision only if that admin has signed a version with it. Otherwise it names the first admin that has repeated it.
     """
-    containing: defaultdict[Decision, list[Setting]] = defaultdict(list)
+    containing: defaultdict[RecordWrite, list[Setting]] = defaultdict(list)
     for version in reversed(versions):
         for decision in (unpack(version.value) or {}).values():
             containing[decision].append(version)
@@ -77,20 +77,20 @@ def of_names(versions: Sequence[Setting], member_name: MemberName) -> Iterator[H
             yield HistoryLine(found[0], f"{detail}, signed again")
 
 
-def _describe(decision: Decision, member_name: MemberName) -> str:
+def _describe(decision: RecordWrite, member_name: MemberName) -> str:
     name, record = decision.key.removesuffix("."), decision.name
     if record is None:
         return f"{name} is removed"
     target = record.target
-    place = f"{target.address} at {target.site}" if isinstance(target, Machine) else member_name(target)
+    place = f"{target.address} at {target.site}" if isinstance(target, SubnetHost) else member_name(target)
     return f"{name} is forwarded to {place}" if record.is_forwarded else f"{name} leads to {place}"
 
 
-def of_forwardings(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     """A line for each split DNS domain's options, from the oldest version that their admin has signed."""
     lines = {}
     for version in versions:
-        for (key, change), each in (forwardings.unpack(version.value) or {}).items():
+        for (key, change), each in (split_dns_options.unpack(version.value) or {}).items():
             details = (
                 "" if each.port == DNS_PORT else f"the port {each.port}",
                 "" if each.second is None else f"the second server {each.second.text(member_name)}",
@@ -102,8 +102,8 @@ def of_forwardings(versions: Sequence[Setting], member_name: MemberName) -> Iter
     return iter(lines.values())
 
 
-def of_evicted_device(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
-        if (key := evicted_key(each.name)) is not None:
+        if (key := key_in_setting_name(each.name)) is not None:
             (name, reason), detail = name_and_reason(each.value), f"WireGuard key {wireguard_text(key)}"
             yield HistoryLine(each, f"{reason}; {detail}" if reason else detail, key, name)

@@ -25,7 +25,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
-from smeg.model.settings import enforced_rules, forwardings, name_merging, setting_history, tags
+from smeg.model.settings import enforced_rules, name_merging, setting_history, split_dns_options, tags
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.kind import ProblemKind
@@ -68,13 +68,13 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     name: str
     """The name of the setting. If it ends with a colon, it is the common prefix of many settings' names."""
     merge: MergePolicy
-    merged_for_release_3: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
+    legacy_values: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
     """Returns the values that an admin has to sign, because release 1.2 reads this kind but does not merge it."""
     conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
     """Tells admins in `status` that a change has lost. None if no change can lose."""
     event: str
     """The field `what` of its lines in the audit log."""
-    history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]] = setting_history.by_number
+    history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]] = setting_history.generic_lines
     """Gets the versions of one setting, the highest number first."""
     importance: Importance
 
@@ -97,7 +97,7 @@ def _lost_version(
 def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     overruled = [
         f"{tag} of {member.record.name}"
-        for member, state in tags.of_members(mesh.members, merged_states)
+        for member, state in tags.member_settings(mesh.members, merged_states)
         for tag in tags.overruled(member, state)
     ]
     if not overruled:
@@ -108,17 +108,17 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
 
 
 def _merged_tags(merged_states: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
-    for member, state in tags.of_members(mesh.members, merged_states):
-        if (value := tags.value_for_release_3(member, state)) is not None:
+    for member, state in tags.member_settings(mesh.members, merged_states):
+        if (value := tags.legacy_value(member, state)) is not None:
             yield state, value
 
 
 def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     concurrent = (
         merged_states[name].concurrent if name in merged_states else ()
-        for name in (name_merging.SETTING, forwardings.SETTING)
+        for name in (name_merging.SETTING, split_dns_options.SETTING)
     )
-    if not (lost := forwardings.merge_with_names(*concurrent).lost):
+    if not (lost := split_dns_options.merge_with_names(*concurrent).lost):
         return None
     names = short_list([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
@@ -142,16 +142,16 @@ KINDS = (
         merge=MergePolicy.LATEST_WINS,
         conflict=partial(_lost_version, ipv4.SETTING, "the IPv4 network", IPV4_CONFLICT),
         event="ipv4-changed",
-        history=setting_history.of_ipv4,
+        history=setting_history.ipv4_lines,
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(
         name=tags.PREFIX,
         merge=MergePolicy.ITEM_BY_ITEM,
-        merged_for_release_3=_merged_tags,
+        legacy_values=_merged_tags,
         conflict=_tags_conflict,
         event="tags-changed",
-        history=setting_history.of_tags,
+        history=setting_history.tag_lines,
         importance=Importance.OTHER,
     ),
     SettingKind(
@@ -159,15 +159,15 @@ KINDS = (
         merge=MergePolicy.ITEM_BY_ITEM,
         conflict=_names_conflict,
         event="names-changed",
-        history=setting_history.of_names,
+        history=setting_history.dns_record_lines,
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(
-        name=forwardings.SETTING,
+        name=split_dns_options.SETTING,
         merge=MergePolicy.ITEM_BY_ITEM,
         conflict=None,
         event="names-changed",
-        history=setting_history.of_forwardings,
+        history=setting_history.split_dns_lines,
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(
@@ -175,7 +175,7 @@ KINDS = (
         merge=MergePolicy.ANY_VERSION,
         conflict=None,
         event="device-evicted",
-        history=setting_history.of_evicted_device,
+        history=setting_history.device_eviction_lines,
         importance=Importance.REVOCATION,
     ),
 )

@@ -96,7 +96,7 @@ def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]
     return versions[::-1]
 
 
-def seen_in(versions: Iterable[Version]) -> dict[bytes, int]:
+def vector_of(versions: Iterable[Version]) -> dict[bytes, int]:
     """The version vector of a node that knows these versions. A copy adds only its original: its signer may know a
     losing change that has not arrived here yet."""
     ids: list[ChangeId] = []
@@ -105,10 +105,10 @@ def seen_in(versions: Iterable[Version]) -> dict[bytes, int]:
             ids += [version.change.id, *version.change.seen.items()]
         if version.setting.causal_context is None:
             ids.append((version.setting.by, version.number))
-    return highest(ids)
+    return join_vector(ids)
 
 
-def highest(ids: Iterable[ChangeId]) -> dict[bytes, int]:
+def join_vector(ids: Iterable[ChangeId]) -> dict[bytes, int]:
     """Join change ids into a version vector: the highest number of each admin."""
     return dict(sorted(ids))
 
@@ -151,7 +151,7 @@ def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequenc
 def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> VersionVector:
     """`until` leaves out the versions with a causal context that were signed after this time."""
     known = [each for each in lower if until is None or each.setting.causal_context is None or each.setting.at <= until]
-    return highest([*seen_in(known).items(), (by, max(0, number - 1))])
+    return join_vector([*vector_of(known).items(), (by, max(0, number - 1))])
 
 
 def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
@@ -164,7 +164,7 @@ def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
     if not trials or own.until or any(summary(each.setting).content == own.content for each in trials):
         return None
     trial = trials[0].setting
-    signer_vector = highest([*trials[0].signer_vector.items(), (trial.by, trial.version)])
+    signer_vector = join_vector([*trials[0].signer_vector.items(), (trial.by, trial.version)])
     for former in reversed(lower):
         if not former.is_void and former.number <= trial.version and summary(former.setting) == own:
             return Version(setting, former.change, signer_vector)

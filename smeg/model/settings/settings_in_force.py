@@ -15,7 +15,7 @@ from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
+from smeg.model.settings import enforced_rules, name_merging, split_dns_options, tags
 from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
 from smeg.model.storage.manifest import Loss
@@ -60,11 +60,13 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def merged_names(self) -> name_merging.MergedNames:
         names = self.merged_state(name_merging.SETTING)
-        return forwardings.merge_with_names(names.concurrent, self.merged_state(forwardings.SETTING).concurrent)
+        return split_dns_options.merge_with_names(
+            names.concurrent, self.merged_state(split_dns_options.SETTING).concurrent
+        )
 
     @cached_property
-    def given_names(self) -> DnsRecords:
-        return name_merging.names_in(self.merged_names.decisions.values())
+    def dns_records(self) -> DnsRecords:
+        return name_merging.records_in(self.merged_names.decisions.values())
 
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:

@@ -21,7 +21,7 @@ from smeg.documents.keys import NodeKey, base32
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_tags
 
@@ -34,42 +34,42 @@ MAX_TAGS = 32
 NONE: frozenset[str] = frozenset()
 
 
-def of_member(node: NodeKey) -> str:
+def member_setting_name(node: NodeKey) -> str:
     """The name of the setting with the tags of a member."""
     return PREFIX + node_id(node)
 
 
-def of_invitation(invite: bytes) -> str:
+def invitation_setting_name(invite: bytes) -> str:
     """The name of the setting with the tags of the members that join with an invitation. `invite` is its hash."""
     return _OF_INVITATION + base32(invite)
 
 
-def is_of_invitation(setting: str) -> bool:
+def is_invitation_setting(setting: str) -> bool:
     return setting.startswith(_OF_INVITATION)
 
 
-def of_device(peer: NodeKey, client: StaticClient) -> str:
+def device_setting_name(peer: NodeKey, client: Device) -> str:
     """The name of the setting with the tags of a device that this peer has added."""
     return f"{_OF_DEVICE}{base32(client.wireguard)}:{node_id(peer)}"
 
 
-def is_of_device(setting: str) -> bool:
+def is_device_setting(setting: str) -> bool:
     return setting.startswith(_OF_DEVICE)
 
 
-def device_admission_id(client: StaticClient) -> bytes:
+def device_admission_id(client: Device) -> bytes:
     """Identifies one addition of a device, as the invitation's hash identifies one membership."""
     return str(client.expires if client.details is None else client.details.added).encode()
 
 
-def merged_device_tags(client: StaticClient, state: MergedState | None) -> MergedTags:
+def merged_device_tags(client: Device, state: MergedState | None) -> MergedTags:
     found = merge(state.concurrent, device_admission_id(client)) if state is not None else None
     return found or MergedTags({}, {})
 
 
-def tags_of_device(peer: NodeKey, client: StaticClient, settings: Mapping[str, MergedState]) -> frozenset[str]:
+def tags_of_device(peer: NodeKey, client: Device, settings: Mapping[str, MergedState]) -> frozenset[str]:
     """`peer` has added the device."""
-    return merged_device_tags(client, settings.get(of_device(peer, client))).tags
+    return merged_device_tags(client, settings.get(device_setting_name(peer, client))).tags
 
 
 def owner_of(setting: str) -> bytes:
@@ -82,7 +82,7 @@ def owner_of(setting: str) -> bytes:
         found = b32decode(text + "=" * (-len(text) % 8), casefold=True)
     except ValueError:
         return b""
-    return found[:PREFIX_BYTES] if kind and not is_of_device(setting) else found
+    return found[:PREFIX_BYTES] if kind and not is_device_setting(setting) else found
 
 
 def value(tags: Iterable[str]) -> bytes:
@@ -123,7 +123,7 @@ def _limited(tags: frozenset[str]) -> frozenset[str]:
 def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTags:
     """The member's own tags if it has any setting, and otherwise those of its invitation."""
     admission_id = member.certified.joined_with
-    own = settings.get(of_member(member.key))
+    own = settings.get(member_setting_name(member.key))
     if own is not None and (found := merge(own.concurrent, admission_id)) is not None:
         return found
     return MergedTags.of_invitation(NONE if admission_id is None else tags_of_invitation(admission_id, settings))
@@ -131,7 +131,7 @@ def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTa
 
 def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> frozenset[str]:
     """`invite` is the hash of the invitation."""
-    invited = settings.get(of_invitation(invite))
+    invited = settings.get(invitation_setting_name(invite))
     setting = invited.setting if invited is not None else None
     return (read_tags(setting.value, None) if setting is not None else None) or NONE
 
@@ -145,12 +145,12 @@ def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
     )
 
 
-def of_members(
+def member_settings(
     members: Mapping[NodeKey, Member], settings: Mapping[str, MergedState]
 ) -> Iterator[tuple[Member, MergedState]]:
     """The members that have a setting of their own among these, each with that setting."""
     if any(name.startswith(PREFIX) for name in settings):
-        found = ((member, settings.get(of_member(key))) for key, member in members.items())
+        found = ((member, settings.get(member_setting_name(key))) for key, member in members.items())
         yield from ((member, state) for member, state in found if state is not None)
 
 
@@ -160,7 +160,7 @@ def overruled(member: Member, state: MergedState) -> frozenset[str]:
     return found.overruled if found is not None else NONE
 
 
-def value_for_release_3(member: Member, state: MergedState) -> bytes | None:
+def legacy_value(member: Member, state: MergedState) -> bytes | None:
     """The value that an admin has to sign so that release 1.2 finds the right tags. None if it does already."""
     admission_id = member.certified.joined_with
     found = merge(state.concurrent, admission_id)

@@ -11,7 +11,7 @@ from smeg.documents.keys import Secret
 from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.tokens import Contact
 from smeg.errors import Problem
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.manifest import Manifest
 
@@ -39,7 +39,7 @@ class StoredMesh:
     admin_seed: Secret | None = field(default=None, repr=False)
     documents: tuple[bytes, ...] = field(default=(), repr=False)
     """All signed documents that are known: this node's own and those of others."""
-    statics: tuple[StaticClient, ...] = ()
+    statics: tuple[Device, ...] = ()
     """The devices (WireGuard clients without a daemon) that this peer has added."""
     profile: NodeProfile = BLANK
     """The description of this node in this mesh, by its user."""

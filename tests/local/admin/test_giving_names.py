@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from smeg.errors import LocalError
-from smeg.model.settings import forwardings
+from smeg.model.settings import split_dns_options
 from tests.helpers.loopback import daemon_factory
 from tests.helpers.nodes import all_at_once, wait_for_value
 from tests.local.admins_world import MESH, AdminsWorld, Member
@@ -150,7 +150,7 @@ def test_the_details_of_a_forwarded_domain_go_with_the_change_that_wins() -> Non
             "both.lan": "host1:2 host2", "only1.lan": "host1:1 host1", "only2.lan": "host1:2 host2",
             "plain.lan": "host1", "last.lan": "host2:3",
         }  # fmt: skip
-    assert len(forwardings.unpack(away.versions(forwardings.SETTING)[0].value)) == 4
+    assert len(split_dns_options.unpack(away.versions(split_dns_options.SETTING)[0].value)) == 4
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from scenarios.simulated.simulation import Host, World
-from smeg.documents.removes import LastingEviction
+from smeg.documents.removes import PermanentEviction
 from smeg.errors import LocalError
 from tests.helpers.builders import VERIFIER
 from tests.local.worlds import DAY, UntracedWorld, codes, only_via, started_world
@@ -89,7 +89,7 @@ def forget_lasting_evicts(host: Host) -> None:
     for documents in host.disk._documents.values():
         for key, raw in list(documents.items()):
             statement = VERIFIER.read(raw)
-            if isinstance(statement, LastingEviction):
+            if isinstance(statement, PermanentEviction):
                 del documents[key]
 
 

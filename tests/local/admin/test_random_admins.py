@@ -46,7 +46,7 @@ class Play:
         self.random = Random(seed)
         self.world = AdminsWorld(seed, hosts=6, admins=3)
         self.admins, self.tagged = self.world.hosts[:3], self.world.hosts[-1]
-        self.tag_setting = tags.of_member(self.tagged.key)
+        self.tag_setting = tags.member_setting_name(self.tagged.key)
         self.deeds: dict[str, dict[ChangeId, Deed]] = {RULES: {}, self.tag_setting: {}}
         self.removal: set[Deed] | None = None
         """The deeds of the third admin that its removal keeps."""

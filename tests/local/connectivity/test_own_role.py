@@ -10,7 +10,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.record import OwnRecordWriter
-from smeg.model.devices.static_clients import StaticClient
+from smeg.model.devices.device_list import Device
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeLedger, record_of
@@ -22,13 +22,13 @@ LEDGER = NodeLedger(MESH.id)
 LEDGER.take(NODE.documents())
 HERE = Endpoint("10.0.0.5", 51800)
 AUTO = MeshSettings("own", RoleSetting.AUTO, (HERE,), keepalive=25)
-PHONE = StaticClient("phone", bytes(range(32)), 2**40)
+PHONE = Device("phone", bytes(range(32)), 2**40)
 
 
 class Resumed:
     """A node that starts with these settings. Its record before the start had the contents `earlier`."""
 
-    def __init__(self, settings: MeshSettings, earlier: OwnRecord, statics: tuple[StaticClient, ...] = ()) -> None:
+    def __init__(self, settings: MeshSettings, earlier: OwnRecord, statics: tuple[Device, ...] = ()) -> None:
         context, record = context_of(MESH, NODE, statics=statics), record_of(NODE.record(1, earlier))
         self.role = OwnRole(context, settings)
         self.role.update(m.InterfaceReady(MESH.id, "smeg0", "kernel", 51820), 0.0)
@@ -54,7 +54,7 @@ class Resumed:
     ],
 )
 def test_the_role_of_a_node_that_cannot_be_dialled(
-    allowed: Role, setting: RoleSetting, statics: tuple[StaticClient, ...], reason: str, has_endpoints: bool
+    allowed: Role, setting: RoleSetting, statics: tuple[Device, ...], reason: str, has_endpoints: bool
 ) -> None:
     node = Resumed(replace(AUTO, role=setting), OwnRecord("own", client="udp"), statics)
     contents = node.role.record_contents(allowed)

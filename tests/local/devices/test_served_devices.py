@@ -16,8 +16,8 @@ from smeg.local.devices.backup_peers import devices_backed_by
 from smeg.local.devices.served_devices import GONE_AFTER_SECONDS, TAKEOVER_BURST, TAKEOVER_INTERVAL_SECONDS
 from smeg.membership.core import Membership
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.sightings import LABEL, sighting
-from smeg.model.devices.static_clients import NEVER, StaticClient
+from smeg.model.devices.device_list import NEVER, Device
+from smeg.model.devices.handshake_reports import LABEL, published_report
 from smeg.model.tunnels.interface import PeerStats
 from tests.daemons.simulated import core
 from tests.local.worlds import UntracedWorld, formed_mesh, quick_mesh, refusal
@@ -40,7 +40,7 @@ def annexes(host: Host) -> Any:
 
 def shakes_hands(peer: Host, other: Host | None = None) -> None:
     """`other` has served the phone until now."""
-    calling = {KEY: sighting(annexes(peer), other.key, KEY).turn} if other else {}
+    calling = {KEY: published_report(annexes(peer), other.key, KEY).turn} if other else {}
     (actor,) = (each for each in peer.runtime.actors if each.name.startswith("mesh@"))
     actor.address.tell(m.DevicesSeen(actor.mesh, {KEY: peer.runtime.wall()}, calling))
 
@@ -84,7 +84,7 @@ def test_a_device_that_calls_both_peers_all_the_time_causes_few_turns() -> None:
         for peer, other in ((spare, first), (first, spare)):
             shakes_hands(peer, other)
             world.run(0.2)
-    turns = sighting(annexes(admin), first.key, KEY).turn
+    turns = published_report(annexes(admin), first.key, KEY).turn
     assert 2 * TAKEOVER_BURST <= turns <= 2 * (TAKEOVER_BURST + 40 / TAKEOVER_INTERVAL_SECONDS)
 
 
@@ -174,7 +174,7 @@ def test_no_peer_crowds_the_devices_of_another_out_of_a_spare() -> None:
     greedy, modest, spare = world.hosts
     members = core(spare, "membership@", Membership).store.roster.members
     details = DeviceDetails(KEY, spare=spare.key, spare_wireguard=members[spare.key].certified.wireguard)
-    devices = [(peer.key, StaticClient("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
+    devices = [(peer.key, Device("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
     assert [each.first_peer for each in devices_backed_by(spare.key, members, devices)[:2]] == [greedy.key, modest.key]
 
 

@@ -9,8 +9,8 @@ from smeg.errors import LocalError
 from smeg.local.admin.evicting_devices import keys_to_evict
 from smeg.membership.core import Membership
 from smeg.model.devices import evictions
+from smeg.model.devices.device_list import LABEL, MAX_DEVICES_PER_PEER, Device, body, read_body
 from smeg.model.devices.evictions import MAX_EVICTED
-from smeg.model.devices.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
 from tests.daemons.simulated import core
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeLedger
 from tests.helpers.mesh_facts import facts_of
@@ -18,11 +18,11 @@ from tests.local.worlds import formed_mesh
 
 MESH = MadeMesh("static clients")
 PEERS = MESH.founder("one"), MESH.founder("two")
-PHONE = StaticClient("phone", b"\1" * 32, WALL + 100)
-EVICTED = [StaticClient(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range(1, MAX_EVICTED + 1)]
+PHONE = Device("phone", b"\1" * 32, WALL + 100)
+EVICTED = [Device(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range(1, MAX_EVICTED + 1)]
 
 
-def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> frozenset[bytes]:
+def evict_phone(before: list[Device], vouched: list[Device]) -> frozenset[bytes]:
     store = NodeLedger(MESH.id)
     for peer, clients in zip(PEERS, (vouched[::2], vouched[1::2]), strict=True):
         store.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
@@ -31,7 +31,7 @@ def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> froz
         [
             PEERS[0]
             .annex(
-                evictions.LABEL, 3, evictions.evictions(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, keys)
+                evictions.LABEL, 3, evictions.signed_body(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, keys)
             )
             .raw
         ]
@@ -60,7 +60,7 @@ def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_s
     world = formed_mesh(2)
     peer, other = world.hosts
     added, refusals = 0, set[str]()
-    for number in range(MAX_STATIC):
+    for number in range(MAX_DEVICES_PER_PEER):
         name, key = f"c{number}".ljust(name_length, "x"), wireguard_text(bytes([number + 1]) * 32)
         try:
             peer.ask("add-static", mesh="demo", name=name, wireguard=key)
@@ -70,4 +70,4 @@ def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_s
     assert refusals == {"too-many-static"}
     world.run(5.0)
     annex = core(other, "membership@", Membership).store.replica.annexes[peer.key][LABEL]
-    assert len(read_body(annex.body)) == added > MAX_STATIC / 2
+    assert len(read_body(annex.body)) == added > MAX_DEVICES_PER_PEER / 2

@@ -14,7 +14,7 @@ from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
 from smeg.local.identity.duplicate_identity import NONCE_LIFETIME, RESUME_AFTER, DuplicateDetector
 from smeg.local.startup import Keys
-from smeg.membership.double_counters import COUNTER_SKIP
+from smeg.membership.reused_counters import COUNTER_SKIP
 from smeg.schedule import act_until_settled
 from smeg.wire import PayloadKind, pack, unpack
 

@@ -19,7 +19,7 @@ from smeg.documents.tokens import Contact
 from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
 from smeg.local.startup import Keys, Origin
-from smeg.model.devices.static_clients import StaticClient, body
+from smeg.model.devices.device_list import Device, body
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
@@ -100,7 +100,7 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
 
 @pytest.mark.parametrize("others_answer", [True, False])
 def test_after_a_restore_a_node_recovers_what_it_had_published_since_the_backup(others_answer: bool) -> None:
-    before, phone = record(3, NodeProfile("backup")), StaticClient("phone", bytes(range(32)), WALL + 1000)
+    before, phone = record(3, NodeProfile("backup")), Device("phone", bytes(range(32)), WALL + 1000)
     stored = replace(
         STORED, documents=(*STORED.admission, before), profile=NodeProfile("backup"), restored=5, stale=True
     )

@@ -8,9 +8,9 @@ from random import Random
 import pytest
 
 from smeg.documents.signed_settings import MAX_VALUE_BYTES
-from smeg.model.settings import forwardings
+from smeg.model.settings import split_dns_options
 from smeg.model.settings.dns_records import MAX_NAMES, DnsRecord
-from smeg.model.settings.name_merging import MAX_REMOVED, Decision, pack, unpack
+from smeg.model.settings.name_merging import MAX_REMOVED, RecordWrite, pack, unpack
 from tests.helpers.builders import WALL
 
 
@@ -19,14 +19,14 @@ def test_the_most_names_fit_even_if_each_is_random_and_has_its_own_member() -> N
     for number in range(MAX_NAMES + MAX_REMOVED):
         key = f"{random.randbytes(15).hex()}.example.org."
         name = DnsRecord(key, random.randbytes(32)) if number < MAX_NAMES else None
-        decisions[key] = Decision(key, name, (bytes([number % 8]) * 32, number), WALL + random.randrange(10**7))
+        decisions[key] = RecordWrite(key, name, (bytes([number % 8]) * 32, number), WALL + random.randrange(10**7))
     assert len(pack(decisions)) < MAX_VALUE_BYTES
     assert unpack(pack(decisions)) == decisions
 
 
 @pytest.mark.parametrize("key", ["", ".", "*.", "*", "Wiki", "a b", "a\n", "a..", "web.work.smeg.", "localhost."])
 def test_a_version_with_an_impossible_name_is_not_read(key: str) -> None:
-    assert unpack(pack({key: Decision(key, DnsRecord(key, bytes(32)), (b"a", 1), WALL)})) is None
+    assert unpack(pack({key: RecordWrite(key, DnsRecord(key, bytes(32)), (b"a", 1), WALL)})) is None
 
 
 @pytest.mark.parametrize(
@@ -39,5 +39,5 @@ def test_a_damaged_version_is_not_read(text: bytes) -> None:
 @pytest.mark.parametrize("field", [b'"port":0', b'"site":"a.b"', b'"second":{"address":"::1"}', b'"second":['])
 def test_damaged_details_of_a_forwarded_domain_are_not_read(field: bytes) -> None:
     entry = b'[{"key":"lan.","admin":"","version":1,%s}]'
-    assert forwardings.unpack(zlib.compress(entry % b'"port":1'))
-    assert forwardings.unpack(zlib.compress(entry % field)) is None
+    assert split_dns_options.unpack(zlib.compress(entry % b'"port":1'))
+    assert split_dns_options.unpack(zlib.compress(entry % field)) is None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from smeg.documents.signed_settings import Setting
 from smeg.documents.version_vectors import CausalContext
 from smeg.model.settings.merged_state import NO_CLOCK, MergedState
-from smeg.model.settings.setting_versions import seen_in
+from smeg.model.settings.setting_versions import vector_of
 
 ANN, BOB = b"ann", b"bob"
 
@@ -20,7 +20,7 @@ def change(by: bytes, number: int, at: int, seen: dict[bytes, int]) -> Setting:
 
 def test_a_copy_neither_hides_a_lost_change_nor_competes_with_a_later_change() -> None:
     apart = change(ANN, 1, 1, {}), change(ANN, 2, 2, {ANN: 1}), change(BOB, 2, 3, {ANN: 1})
-    winner, signer_vector = merged(*apart).winner, seen_in(merged(*apart).versions)
+    winner, signer_vector = merged(*apart).winner, vector_of(merged(*apart).versions)
     assert (winner.change.id, signer_vector) == ((BOB, 2), {ANN: 2, BOB: 2})
     copy = Setting(
         "x",

@@ -1,6 +1,6 @@
 """Serialises the annex in which a peer lists its devices, and decides which listings are valid.
 
-A device (`StaticClient`) is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that
+A device (`Device`) is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that
 lists its key, or to a backup peer (`spare`). It is not a member, and does not gossip. Its address is derived from its
 key, so a peer cannot claim a member's address for it. A device is valid until it expires, an admin evicts it
 (`evictions.py`), or its primary peer removes it or stops being a member.
@@ -28,15 +28,15 @@ from smeg.errors import LocalError
 from smeg.model.devices import details as device_details
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileOptions
+from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.proofs import is_proven
-from smeg.model.devices.sightings import sighting
 from smeg.model.membership.annex_table import Annexes, labelled
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 LABEL = "static"
 """The label of the annex."""
-MAX_STATIC = 64
+MAX_DEVICES_PER_PEER = 64
 """Devices per peer."""
 LIFETIME = 365 * 24 * 3600
 """Seconds for which a device is valid by default."""
@@ -45,7 +45,7 @@ NEVER = 253_370_764_800
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
-class StaticClient(Struct, frozen=True):
+class Device(Struct, frozen=True):
     name: str
     """A DNS label."""
     wireguard: bytes
@@ -53,7 +53,7 @@ class StaticClient(Struct, frozen=True):
     expires: int
     """In seconds since 1970."""
     details: DeviceDetails | None = None
-    first_peer: NodeKey | None = None
+    primary_peer: NodeKey | None = None
     """For a device with a backup peer: the primary peer. This is neither stored nor published."""
 
     def __post_init__(self) -> None:
@@ -83,7 +83,7 @@ class StaticClient(Struct, frozen=True):
         return listed if self.details is None else {**listed, "details": self.details.fields()}
 
 
-Listing = tuple[NodeKey, StaticClient]
+Listing = tuple[NodeKey, Device]
 """A device with a peer that lists or serves it."""
 
 
@@ -94,35 +94,35 @@ class _ClientFields(Struct):
     details: DeviceDetails | None = None
 
 
-def read_clients(value: object) -> tuple[StaticClient, ...]:
-    """Read a list of `StaticClient.fields`. No two may have the same name or key. Raises `ValueError`."""
+def read_devices(value: object) -> tuple[Device, ...]:
+    """Read a list of `Device.fields`. No two may have the same name or key. Raises `ValueError`."""
     return _clients(msgspec.convert(value, list[_ClientFields]))
 
 
-def _clients(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
-    if len(listed) > MAX_STATIC:
-        raise ValueError(f"static clients are a list of at most {MAX_STATIC}")
+def _clients(listed: list[_ClientFields]) -> tuple[Device, ...]:
+    if len(listed) > MAX_DEVICES_PER_PEER:
+        raise ValueError(f"static clients are a list of at most {MAX_DEVICES_PER_PEER}")
     clients = tuple(
-        StaticClient(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in listed
+        Device(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in listed
     )
     if len({each.name for each in clients}) < len(clients) or len({each.wireguard for each in clients}) < len(clients):
         raise ValueError("two static clients have one name or one key")
     return clients
 
 
-def body(clients: Iterable[StaticClient]) -> bytes:
+def body(clients: Iterable[Device]) -> bytes:
     """The body of the annex. It has no details."""
     return orjson.dumps([replace(client, details=None).fields() for client in clients])
 
 
-def bodies(clients: Collection[StaticClient]) -> dict[str, bytes]:
+def bodies(clients: Collection[Device]) -> dict[str, bytes]:
     """The bodies of all annexes for the devices of a peer, by label."""
     details = {device_details.label(each.name): device_details.body(each.details) for each in clients if each.details}
     return {**details, LABEL: body(clients)} if clients else {}
 
 
 @reads_json(LABEL, list[_ClientFields], otherwise=(), cached=1024)
-def read_body(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
+def read_body(listed: list[_ClientFields]) -> tuple[Device, ...]:
     """The inverse of `body`."""
     return _clients(listed)
 
@@ -146,10 +146,10 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
         member = members.get(node)
         if member is None or member.role is not Role.PEER:
             continue
-        for client in published(annexes[node]):
+        for client in published_devices(annexes[node]):
             if client.expires > wall:
                 has_backup = client.details is not None and client.details.spare
-                listing = node, replace(client, first_peer=node) if has_backup else client
+                listing = node, replace(client, primary_peer=node) if has_backup else client
                 found.setdefault(client.wireguard, []).append(listing)
     return found
 
@@ -167,48 +167,46 @@ def valid_listing(mesh: str, claims: Sequence[Listing]) -> Listing | None:
     return proven[0] if len(proven) == 1 else None
 
 
-def spare_of(client: StaticClient, members: Members) -> NodeKey | None:
+def backup_peer_of(client: Device, members: Members) -> NodeKey | None:
     """A device's backup peer, as long as it is a peer and has the WireGuard key in the device's config file."""
     details = client.details
     spare = members.get(NodeKey(details.spare)) if details is not None else None
-    if details is None or spare is None or spare.key == client.first_peer:
+    if details is None or spare is None or spare.key == client.primary_peer:
         return None
     return spare.key if spare.role is Role.PEER and spare.certified.wireguard == details.spare_wireguard else None
 
 
 def _serving_peer(
-    first: NodeKey, client: StaticClient, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
+    first: NodeKey, client: Device, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> NodeKey:
-    spare, key = spare_of(client, members), client.wireguard
-    if spare is None or sighting(annexes, spare, key).turn <= sighting(annexes, first, key).turn:
+    spare, key = backup_peer_of(client, members), client.wireguard
+    if spare is None or published_report(annexes, spare, key).turn <= published_report(annexes, first, key).turn:
         return first
     return spare
 
 
-def published(own: Mapping[str, Annex]) -> tuple[StaticClient, ...]:
+def published_devices(own: Mapping[str, Annex]) -> tuple[Device, ...]:
     """The devices in the annexes of one node, with their details."""
     return tuple(_with_details(client, own) for client in read_body(own[LABEL].body)) if LABEL in own else ()
 
 
-def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[StaticClient]:
+def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[Device]:
     """The devices that any node has published, valid or not."""
-    return [client for node in labelled(annexes, LABEL) for client in published(annexes[node])]
+    return [client for node in labelled(annexes, LABEL) for client in published_devices(annexes[node])]
 
 
-def _with_details(client: StaticClient, annexes: Mapping[str, Annex]) -> StaticClient:
+def _with_details(client: Device, annexes: Mapping[str, Annex]) -> Device:
     annex = annexes.get(device_details.label(client.name))
     details = None if annex is None else device_details.read_body(annex.body)
     return replace(client, details=details if details and details.wireguard == client.wireguard else None)
 
 
-def with_client(
-    clients: tuple[StaticClient, ...], name: str, wireguard: str, wall: int, expires: int
-) -> tuple[StaticClient, ...]:
+def with_device(clients: tuple[Device, ...], name: str, wireguard: str, wall: int, expires: int) -> tuple[Device, ...]:
     """The devices of this node with one more, which comes last. Raises `LocalError`."""
     check_clock(wall)
     clients = still_valid(clients, wall)
     try:
-        client = StaticClient(name, from_wireguard_text(wireguard), expires)
+        client = Device(name, from_wireguard_text(wireguard), expires)
     except ValueError as error:
         raise LocalError("bad-argument", f"cannot add the device: {error}", "choose another name") from error
     if any(each.name == name for each in clients):
@@ -216,13 +214,13 @@ def with_client(
         raise LocalError("name-taken", f"this node already has a device called {name}", hint)
     if other := next((each for each in clients if each.wireguard == client.wireguard), None):
         raise LocalError("key-taken", f"the device {other.name} has this key", "make another key")
-    if len(clients) >= MAX_STATIC:
+    if len(clients) >= MAX_DEVICES_PER_PEER:
         hint = "remove one with `smeg-cli device remove`"
-        raise LocalError("too-many-static", f"a peer can have at most {MAX_STATIC} devices", hint)
+        raise LocalError("too-many-static", f"a peer can have at most {MAX_DEVICES_PER_PEER} devices", hint)
     return (*clients, client)
 
 
-def without_client(clients: tuple[StaticClient, ...], name: str) -> tuple[StaticClient, ...]:
+def without_device(clients: tuple[Device, ...], name: str) -> tuple[Device, ...]:
     others = tuple(client for client in clients if client.name != name)
     if others == clients:
         known = ", ".join(client.name for client in clients) or "none"
@@ -231,5 +229,5 @@ def without_client(clients: tuple[StaticClient, ...], name: str) -> tuple[Static
     return others
 
 
-def still_valid(clients: Iterable[StaticClient], wall: int) -> tuple[StaticClient, ...]:
+def still_valid(clients: Iterable[Device], wall: int) -> tuple[Device, ...]:
     return tuple(client for client in clients if client.expires > wall)

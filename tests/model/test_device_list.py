@@ -21,16 +21,16 @@ from smeg.edges.disk.mesh_description import encode, parse
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import static_client
 from smeg.local.authority import create_mesh
-from smeg.model.devices.static_clients import (
+from smeg.model.devices.device_list import (
     LABEL,
     LIFETIME,
-    MAX_STATIC,
-    StaticClient,
+    MAX_DEVICES_PER_PEER,
+    Device,
     body,
-    read_clients,
+    read_devices,
     still_valid,
-    with_client,
-    without_client,
+    with_device,
+    without_device,
 )
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, WALL
@@ -42,18 +42,18 @@ from tests.helpers.nodes import form_mesh as form_real_mesh
 from tests.helpers.typed import typed
 from tests.routing.routed_meshes import PLAIN, Daemon, Meshes, annex
 
-PHONE = StaticClient("phone", b"\1" * 32, WALL + 100)
-LAPTOP = StaticClient("laptop", b"\2" * 32, WALL + 200)
+PHONE = Device("phone", b"\1" * 32, WALL + 100)
+LAPTOP = Device("laptop", b"\2" * 32, WALL + 200)
 
 names = st.from_regex(r"[a-z0-9]([a-z0-9-]{0,8}[a-z0-9])?", fullmatch=True)
-clients = st.builds(StaticClient, names, st.binary(min_size=32, max_size=32).filter(any), st.integers(0, 2**40))
+clients = st.builds(Device, names, st.binary(min_size=32, max_size=32).filter(any), st.integers(0, 2**40))
 lists = st.lists(clients, max_size=8, unique_by=(lambda each: each.name, lambda each: each.wireguard)).map(tuple)
 
 
 @QUICK
 @given(lists)
-def test_static_clients_are_read_as_they_were_written(published: tuple[StaticClient, ...]) -> None:
-    assert read_clients([client.fields() for client in published]) == published
+def test_static_clients_are_read_as_they_were_written(published: tuple[Device, ...]) -> None:
+    assert read_devices([client.fields() for client in published]) == published
     world = Meshes("a")
     peer = world.add("peer", "a")
     mesh = world["a"].id
@@ -85,23 +85,23 @@ def labelled(mesh: str, node: NodeKey, published: bytes) -> dict[str, Annex]:
 )  # fmt: skip
 def test_a_client_that_cannot_be_is_refused_and_all_with_it(wrong: Mapping[str, object]) -> None:
     with pytest.raises(ValueError, match=r"\w"):
-        read_clients([LAPTOP.fields(), {**PHONE.fields(), **wrong}])
+        read_devices([LAPTOP.fields(), {**PHONE.fields(), **wrong}])
 
 
 def test_no_two_have_one_name_or_key_and_there_are_not_too_many() -> None:
     for other in (replace(LAPTOP, name="phone"), replace(LAPTOP, wireguard=PHONE.wireguard)):
         with pytest.raises(ValueError, match="one name or one key"):
-            read_clients([PHONE.fields(), other.fields()])
-    many = [StaticClient(f"c{n}", n.to_bytes(32, "big"), 1).fields() for n in range(1, MAX_STATIC + 2)]
-    assert len(read_clients(many[:-1])) == MAX_STATIC
+            read_devices([PHONE.fields(), other.fields()])
+    many = [Device(f"c{n}", n.to_bytes(32, "big"), 1).fields() for n in range(1, MAX_DEVICES_PER_PEER + 2)]
+    assert len(read_devices(many[:-1])) == MAX_DEVICES_PER_PEER
     with pytest.raises(ValueError, match="at most"):
-        read_clients(many)
+        read_devices(many)
 
 
 # Valid claims.
 
 
-def valid_clients(world: Meshes, published: Mapping[str, tuple[StaticClient, ...]], wall: int = WALL) -> dict[str, str]:
+def valid_clients(world: Meshes, published: Mapping[str, tuple[Device, ...]], wall: int = WALL) -> dict[str, str]:
     """The peer of each valid client, by the client's name."""
     mesh = world["a"].id
     keys = {label: daemon.key for label, daemon in world.daemons.items()}
@@ -115,7 +115,7 @@ def test_a_peer_cannot_claim_the_address_of_a_member() -> None:
     world.add("liar", "a")
     victim = world.add("victim", "a")
     key = victim.credentials[world["a"].id].wireguard_key
-    assert valid_clients(world, {"liar": (PHONE, StaticClient("victim", key, WALL + 100))}) == {"phone": "liar"}
+    assert valid_clients(world, {"liar": (PHONE, Device("victim", key, WALL + 100))}) == {"phone": "liar"}
 
 
 def test_of_two_peers_that_name_one_key_the_lower_counts_and_nobody_else_counts_at_all() -> None:
@@ -143,7 +143,7 @@ def test_other_members_route_through_the_peer_while_it_lists_the_client() -> Non
     mesh = world["a"]
     world.wait()
 
-    def routes(daemon: Daemon, *published: StaticClient) -> list[Route]:
+    def routes(daemon: Daemon, *published: Device) -> list[Route]:
         annexes = {peer.key: labelled(mesh.id, peer.key, body(published))}
         daemon.table.handle(facts_changed(mesh.id, world.members(mesh.id), annexes), world.now)
         return [route for message in daemon.table.settle(world.now) for route in getattr(message, "routes", ())]
@@ -157,19 +157,19 @@ def test_other_members_route_through_the_peer_while_it_lists_the_client() -> Non
 # Requests of a user.
 
 
-def added(clients: tuple[StaticClient, ...], name: str, expires: int = LIFETIME) -> tuple[StaticClient, ...]:
-    return with_client(clients, name, wireguard_text(name.encode().ljust(32, b"x")), WALL, WALL + expires)
+def added(clients: tuple[Device, ...], name: str, expires: int = LIFETIME) -> tuple[Device, ...]:
+    return with_device(clients, name, wireguard_text(name.encode().ljust(32, b"x")), WALL, WALL + expires)
 
 
 def test_they_come_and_go_by_name() -> None:
     both = added(added((), "phone"), "laptop", expires=60)
     assert [(each.name, each.expires) for each in both] == [("phone", WALL + LIFETIME), ("laptop", WALL + 60)]
-    assert [each.name for each in without_client(both, "phone")] == ["laptop"]
+    assert [each.name for each in without_device(both, "phone")] == ["laptop"]
 
 
 def test_expired_static_clients_do_not_count_towards_the_limit() -> None:
-    full: tuple[StaticClient, ...] = ()
-    for number in range(MAX_STATIC):
+    full: tuple[Device, ...] = ()
+    for number in range(MAX_DEVICES_PER_PEER):
         full = added(full, f"c{number}", expires=10)
     with pytest.raises(LocalError) as caught:
         added(full, "more")
@@ -181,10 +181,10 @@ def test_expired_static_clients_do_not_count_towards_the_limit() -> None:
 @pytest.mark.parametrize(
     ("change", "code", "words"),
     [
-        (lambda: with_client((), "phone", "", WALL, WALL + 1), "bad-argument", "cannot add"),
+        (lambda: with_device((), "phone", "", WALL, WALL + 1), "bad-argument", "cannot add"),
         (lambda: added((), "ph one"), "bad-argument", "did you mean ph-one?"),
         (lambda: added((PHONE,), "phone"), "name-taken", "already has"),
-        (lambda: without_client((PHONE,), "nobody"), "unknown-static", "nobody"),
+        (lambda: without_device((PHONE,), "nobody"), "unknown-static", "nobody"),
     ],
 )
 def test_an_impossible_change_is_refused_with_a_code_and_a_hint(

@@ -18,36 +18,36 @@ from smeg.model.membership.annex_table import Annexes
 
 LABEL = "devices-seen"
 """The label of the annex."""
-MAX_TURN = 2**32 - 1
+MAX_EPOCH = 2**32 - 1
 _PREFIX_BYTES = 12
 _ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
-"""The prefix of a device's key, and the fields of its `Sighting`."""
+"""The prefix of a device's key, and the fields of its `HandshakeReport`."""
 
 
-class Sighting(Struct, frozen=True):
+class HandshakeReport(Struct, frozen=True):
     turn: int = 0
     at: int = 0
     """The time of a handshake in seconds since 1970; 0 if there was none. It is the last one unless `connected`."""
     connected: bool = False
 
 
-NOT_SEEN = Sighting()
+NO_HANDSHAKE = HandshakeReport()
 
 
-def body(sightings: Mapping[bytes, Sighting]) -> bytes:
+def body(sightings: Mapping[bytes, HandshakeReport]) -> bytes:
     """The body of the annex, from the sightings by the devices' keys."""
-    seen = sorted((key, each) for key, each in sightings.items() if each != NOT_SEEN)
+    seen = sorted((key, each) for key, each in sightings.items() if each != NO_HANDSHAKE)
     return b"".join(_ENTRY.pack(key, each.turn, each.at % 2**32, each.connected) for key, each in seen)
 
 
-def sighting(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> Sighting:
+def published_report(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> HandshakeReport:
     """The sighting of a device that a peer has published."""
     annex = annexes[peer].get(LABEL) if peer in annexes else None
-    return NOT_SEEN if annex is None else _read(annex.body).get(wireguard[:_PREFIX_BYTES], NOT_SEEN)
+    return NO_HANDSHAKE if annex is None else _read(annex.body).get(wireguard[:_PREFIX_BYTES], NO_HANDSHAKE)
 
 
 @reads_bytes(LABEL, otherwise={}, cached=1024)
-def _read(text: bytes) -> Mapping[bytes, Sighting]:
+def _read(text: bytes) -> Mapping[bytes, HandshakeReport]:
     if len(text) % _ENTRY.size:
         raise ValueError("the last sighting is cut short")
-    return {prefix: Sighting(*fields) for prefix, *fields in _ENTRY.iter_unpack(text)}
+    return {prefix: HandshakeReport(*fields) for prefix, *fields in _ENTRY.iter_unpack(text)}

@@ -19,10 +19,10 @@ from msgspec import Meta, Struct
 from smeg.dns_labels import label
 from smeg.documents.version_vectors import has_seen
 from smeg.model.settings import name_merging
-from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, Forwarding, checked_key
+from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, SplitDnsOptions, checked_key
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
-from smeg.model.settings.name_merging import Forwardings, MergedNames, PackedTarget, packed_target, read_target
-from smeg.model.settings.setting_versions import seen_in
+from smeg.model.settings.name_merging import MergedNames, OptionsByWrite, PackedTarget, packed_target, read_target
+from smeg.model.settings.setting_versions import vector_of
 from smeg.replacing import replace
 from smeg.untrusted_json import parse_json
 
@@ -47,18 +47,18 @@ def merge_with_names(names: Sequence[ChangeVersion], forwardings: Sequence[Chang
     return replace(merged, is_complete=merged.is_complete and is_readable)
 
 
-def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[ChangeVersion]) -> Forwardings:
+def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[ChangeVersion]) -> OptionsByWrite:
     """The entries whose decisions are in force, or have not arrived here yet."""
-    seen, in_force = seen_in(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
+    seen, in_force = vector_of(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
     entries = _union(forwardings).items()
     return {id_: each for id_, each in entries if id_ in in_force or not has_seen(seen, id_[1])}
 
 
-def _union(concurrent: Sequence[ChangeVersion]) -> Forwardings:
+def _union(concurrent: Sequence[ChangeVersion]) -> OptionsByWrite:
     return dict(entry for version in concurrent for entry in (unpack(version.setting.value) or {}).items())
 
 
-def pack(forwardings: Forwardings) -> bytes:
+def pack(forwardings: OptionsByWrite) -> bytes:
     entries = []
     for (key, (admin, version)), each in forwardings.items():
         entry = _Entry(key, admin, version, each.port, each.site)
@@ -69,12 +69,12 @@ def pack(forwardings: Forwardings) -> bytes:
 
 
 @lru_cache(maxsize=16)
-def unpack(value: bytes) -> Forwardings | None:
+def unpack(value: bytes) -> OptionsByWrite | None:
     """None if the version cannot be read."""
     try:
         text = zlib.decompressobj().decompress(value, name_merging.MAX_UNPACKED)
         return {
-            (checked_key(each.key), (each.admin, each.version)): Forwarding(
+            (checked_key(each.key), (each.admin, each.version)): SplitDnsOptions(
                 each.port,
                 None if each.second is None else DnsServer(read_target(each.second), each.second_port),
                 each.site and label(each.site),
