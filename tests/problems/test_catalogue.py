@@ -7,11 +7,13 @@ import re
 from pathlib import Path
 
 from smeg.errors import Problem
-from smeg.problems.catalogue import BY_SUBJECT, KINDS, problems_and_notes
-from smeg.problems.kind import DEFAULT_REMEDY
+from smeg.problems.catalogue import _SUBJECTS, BY_SUBJECT, KINDS, problems_and_notes
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
 
 ROOT = Path(__file__).parents[2]
-BY_NAME = {code.upper().replace("-", "_"): kind for code, kind in KINDS.items()}
+BY_NAME = {
+    name: kind for module in _SUBJECTS.values() for name, kind in vars(module).items() if isinstance(kind, ProblemKind)
+}
 
 
 def shown(*codes):
