@@ -41,7 +41,7 @@ from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.problems.members import REPLACED, SECOND_DAEMON
+from smeg.problems.members import REPLACED_BY_RESTORE, SECOND_DAEMON
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -312,7 +312,7 @@ class Node(Actor):
         if entry is None or entry.phase is not MeshPhase.DELETING:
             return []
         replies = self._meshes.deleted(mesh, keys_folder)
-        if entry.problem is not None and entry.problem.code == REPLACED.code and not self._meshes:
+        if entry.problem is not None and entry.problem.code == REPLACED_BY_RESTORE.code and not self._meshes:
             # Another machine has the keys of this one. `actors/program.py` starts the daemon again, with new keys.
             self._shut_down(entry.problem)
         return replies

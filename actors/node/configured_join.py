@@ -20,7 +20,7 @@ from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
 from smeg.edges.as_root.protected_files import read_configured_token
 from smeg.errors import LocalError, Problem
-from smeg.problems.members import NOT_JOINED, STAYS_OUT
+from smeg.problems.members import AUTO_JOIN_DISABLED, NOT_JOINED
 from smeg.schedule import Schedule
 from smeg.text_decoding import decode
 
@@ -158,7 +158,7 @@ class ConfiguredJoin:
         token, source, failure = self._token, self._source, self._failure
         if token is not None and token.mesh in self._no_rejoin:
             message = f"this node has left {token.name} or was evicted, so it does not join again with {source}"
-            return [STAYS_OUT.problem(message)]
+            return [AUTO_JOIN_DISABLED.problem(message)]
         message = f"this node has not joined {'a mesh' if token is None else token.name} with {source} yet"
         if failure is None:
             return [NOT_JOINED.problem(message)]

@@ -31,7 +31,7 @@ from smeg.local import authority
 from smeg.local.startup import Keys, Origin
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
-from smeg.problems.members import AUTHORITY_KEPT
+from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -279,7 +279,7 @@ class Meshes(dict[str, MeshEntry]):
         if keys_folder and (entry.problem is not None or not entry.request_ids):
             # No reply will mention the folder.
             message = f"this node has left {name}, but its root and admin keys are still in {keys_folder}"
-            self._problems.add(AUTHORITY_KEPT.problem(message))
+            self._problems.add(ADMIN_KEYS_LEFT_BEHIND.problem(message))
         if entry.problem is not None:
             return entry.answer_requests(None, entry.problem)
         result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}

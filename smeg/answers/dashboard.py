@@ -47,7 +47,7 @@ from smeg.model.routes.shares import reached as reachable_shares
 from smeg.names.external_domains import ExternalDomains
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes
-from smeg.problems.tunnels import ALONE
+from smeg.problems.tunnels import ISOLATED_PEER
 from smeg.replacing import replace
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
@@ -314,7 +314,7 @@ class Dashboard:
             found += unreachable_member_notes(view, self.node, now)
             found += tcp_fallback_notes(view, self.node, now)
             if not isolation_problems(view, self.node):
-                offline = offline_member_notes(view, self.node, now, is_own_fault=is_explained(ALONE, reported))
+                offline = offline_member_notes(view, self.node, now, is_own_fault=is_explained(ISOLATED_PEER, reported))
                 found += map(view.with_admin_hint, offline)
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)

@@ -23,7 +23,7 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import LABEL_RULE, label
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError, SmegError
-from smeg.problems.members import REPLACED
+from smeg.problems.members import REPLACED_BY_RESTORE
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 FILE = click.Path(path_type=Path)
@@ -241,4 +241,7 @@ def only_mesh(settings: DaemonClient) -> str:
 def eviction_message(settings: DaemonClient) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
     problems = settings.ask(STATUS({})).get("problems", [])
-    return next((str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED.code)), None)
+    return next(
+        (str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED_BY_RESTORE.code)),
+        None,
+    )

@@ -24,7 +24,7 @@ from smeg.edges.system.sysctls import CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses, resolve
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.kernel_routing import PROTOCOL
-from smeg.problems.kind import encodable
+from smeg.problems.kind import without_surrogates
 
 MAX_NAMES = 16
 """The maximum number of host names that are looked up."""
@@ -147,7 +147,7 @@ def _default_link() -> tuple[str, int] | None:
     for route in (*default_routes(4), *default_routes(6)):
         mtu = read_kernel_file(f"/sys/class/net/{route.interface}/mtu")
         if mtu.isdecimal():
-            return encodable(route.interface), int(mtu)
+            return without_surrogates(route.interface), int(mtu)
     return None
 
 

@@ -15,7 +15,7 @@ from msgspec import Struct
 from smeg.errors import Problem
 from smeg.host.nft_text import MESHES, Chains, only
 from smeg.host.own_pings import IDENTIFIER
-from smeg.problems.host import FORWARDING_DROPPED, MEMBERS_DROPPED, OWN_TRAFFIC_DROPPED
+from smeg.problems.host import FORWARDING_DROPPED, INBOUND_DROPPED, OWN_TRAFFIC_DROPPED
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
 
 NOTHING_PASSES_SECONDS = 10.0
@@ -55,7 +55,7 @@ _FLOWS = (
     _Flow("requests_out", "output", _REQUEST, OWN_TRAFFIC_DROPPED, "requests of this host into the meshes"),
     _Flow("answers_in", "input", _REPLY, OWN_TRAFFIC_DROPPED, "answers from the meshes to this host"),
     _Flow("answers_out", "output", _REPLY, OWN_TRAFFIC_DROPPED, "answers of this host to members"),
-    _Flow("requests_in", "input", _REQUEST, MEMBERS_DROPPED, "requests of members to this host"),
+    _Flow("requests_in", "input", _REQUEST, INBOUND_DROPPED, "requests of members to this host"),
 )
 
 

@@ -27,8 +27,8 @@ from smeg.model.host_setup.kernel_routing import (
     RouteLookup,
 )
 from smeg.problems.host import MISROUTED, MISROUTED_BY_SOURCE, NO_DEFAULT_ROUTE, REFUSED_BY_SOURCE, TUNNEL_MISROUTED
-from smeg.problems.kind import ProblemKind, encodable
-from smeg.problems.routes import SHARE_HIDDEN
+from smeg.problems.kind import ProblemKind, without_surrogates
+from smeg.problems.routes import SHARED_SUBNET_SHADOWED
 from smeg.replacing import replace
 
 MAX_PROBLEMS = 4
@@ -87,7 +87,7 @@ def explain_route(packet: Packet, routed: RouteLookup, facts: HostFacts) -> Prob
         reason = "that address is a gateway or a DNS server of this host"
     else:
         return _blame(MISROUTED, symptom, packet, culprit)
-    return Problem(SHARE_HIDDEN.code, encodable(f"{symptom}, because {reason}"))
+    return Problem(SHARED_SUBNET_SHADOWED.code, without_surrogates(f"{symptom}, because {reason}"))
 
 
 def _route_of(expected: ExpectedRoute, look_up: LookUp) -> tuple[Packet, RouteLookup]:
@@ -111,7 +111,7 @@ def _problem(expected: ExpectedRoute, packet: Packet, routed: RouteLookup, facts
         # It is normal for a host to be in the shared subnet itself, or in a LAN with the same addresses.
         is_surprising = link is None or link.is_tunnel or link.is_for_containers
         message = f"{symptom}, because this host's own routes come first"
-        return SHARE_HIDDEN.problem(message, interface=routed.interface) if is_surprising else None
+        return SHARED_SUBNET_SHADOWED.problem(message, interface=routed.interface) if is_surprising else None
     return _blame(MISROUTED, symptom, packet, culprit)
 
 

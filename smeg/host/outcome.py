@@ -22,15 +22,15 @@ from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.problems.exits import RESOLVER_ON_LINK
+from smeg.problems.exits import RESOLVER_LINK_LOCAL
 from smeg.problems.host import (
-    EXIT_OPEN,
-    EXIT_STAYS,
-    EXIT_UNTRANSLATED,
     HOST_NOT_SET_UP,
-    MESH_ADDRESSES_OPEN,
+    KILL_SWITCH_INACTIVE,
+    KILL_SWITCH_NOT_REMOVED,
+    MESH_ADDRESSES_EXPOSED,
+    NAT_NOT_LOADED,
     NO_FORWARDING,
-    TABLES_NOT_HELD,
+    TABLES_NOT_OWNED,
 )
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE
@@ -100,12 +100,14 @@ class Outcome(Struct, frozen=True, dict=True):
         """The problems that make `smeg-cli exit use` fail."""
         applied, error = self.applied, self.applied.table_error
         if applied.kill_switch_remains:
-            yield EXIT_STAYS.problem(f"the kill switch could not be removed: {error}", nft_remedy(error))
+            yield KILL_SWITCH_NOT_REMOVED.problem(f"the kill switch could not be removed: {error}", nft_remedy(error))
         if self.layout.has_kill_switch and error:
             message = f"internet traffic can bypass the exit node, because nftables rejected a table: {error}"
-            yield EXIT_OPEN.problem(message, nft_remedy(error))
+            yield KILL_SWITCH_INACTIVE.problem(message, nft_remedy(error))
         if problem := applied.boot_problem:
-            yield EXIT_OPEN.caused_by(problem, "the kill switch will not match the exit node setting after a reboot")
+            yield KILL_SWITCH_INACTIVE.caused_by(
+                problem, "the kill switch will not match the exit node setting after a reboot"
+            )
         for problem in applied.routing_problems:
             yield HOST_NOT_SET_UP.caused_by(problem, "a route or an address is missing")
 
@@ -114,7 +116,7 @@ class Outcome(Struct, frozen=True, dict=True):
         servers = [each for each in layout.facts.resolvers if each != _RESOLVED_STUB]
         is_blocking = layout.sends_dns_to_exit and not layout.settings.exit.or_direct
         if is_blocking and servers and all(each.version == 6 and each.is_link_local for each in servers):
-            yield RESOLVER_ON_LINK.problem(
+            yield RESOLVER_LINK_LOCAL.problem(
                 f"queries for this host's DNS server {servers[0]} cannot go through the exit node"
             )
 
@@ -122,12 +124,12 @@ class Outcome(Struct, frozen=True, dict=True):
         layout, error = self.layout, self.applied.table_error
         if error and self.plan.packet_path is not None:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
-            yield MESH_ADDRESSES_OPEN.problem(message, nft_remedy(error))
+            yield MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.own_subnets or layout.device_networks):
             yield _nat_problem(error)
         if error := self.applied.holding_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
-            yield TABLES_NOT_HELD.problem(message)
+            yield TABLES_NOT_OWNED.problem(message)
 
     def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
@@ -212,4 +214,4 @@ class Outcome(Struct, frozen=True, dict=True):
 
 def _nat_problem(error: str) -> Problem:
     message = "this host cannot set up NAT for members, because nftables rejected a table"
-    return EXIT_UNTRANSLATED.problem(f"{message}: {error}", nft_remedy(error))
+    return NAT_NOT_LOADED.problem(f"{message}: {error}", nft_remedy(error))

@@ -12,7 +12,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.membership.members import Members
-from smeg.problems.members import FALSELY_ACCUSED
+from smeg.problems.members import FALSE_FAILURE_REPORTS
 
 FALSE_REPORTS = 20
 REPORT_WINDOW = 600.0
@@ -58,4 +58,4 @@ class FalseDeathAlarm:
             self.problem = None
             return
         message = f"{member.record.name} {node_id(member.key)[:12]} keeps telling the others that this node is dead"
-        self.problem = FALSELY_ACCUSED.problem(message)
+        self.problem = FALSE_FAILURE_REPORTS.problem(message)

@@ -21,7 +21,7 @@ from smeg.local.record import OwnRecordWriter
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.routes import exit_chains, shares, withheld_offers
-from smeg.problems.routes import TOO_MANY_OFFERS
+from smeg.problems.routes import TOO_MANY_ROUTES
 from smeg.routing.advertisement_budget import select_advertisements
 from smeg.routing.advertisement_labels import annex_bodies as bodies_of_advertisements
 from smeg.routing.received_advertisements import AFTER_START
@@ -142,7 +142,7 @@ class OwnAnnexes:
         problems = list(self._writer.problems) if self._writer is not None else []
         if self._left_out:
             message = f"this node has too many routes to advertise in the mesh: {self._left_out} are left out"
-            problems.append(TOO_MANY_OFFERS.problem(message))
+            problems.append(TOO_MANY_ROUTES.problem(message))
         return problems
 
 

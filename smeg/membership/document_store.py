@@ -43,7 +43,7 @@ from smeg.membership.replica import Outcome, Replica
 from smeg.membership.reused_counters import ReusedCounter
 from smeg.membership.roster import Roster
 from smeg.membership.store_changes import StoreChanges
-from smeg.problems.members import DOUBLE_COUNTER
+from smeg.problems.members import SEQUENCE_NUMBER_REUSED
 from smeg.rate_limits import TokenBuckets
 
 RECORDS_RATE = 2.0
@@ -89,7 +89,7 @@ class DocumentStore:
         self.refused: Counter[str] = Counter()
         """The number of refused documents, by error code."""
         self._reported_counters: Map[NodeKey, int] = Map()
-        """By node: the highest counter for which `DOUBLE_COUNTER` was raised."""
+        """By node: the highest counter for which `SEQUENCE_NUMBER_REUSED` was raised."""
         self._record_rates = TokenBuckets(RECORDS_RATE, RECORDS_BURST, None, MAX_AUTHORS)
         self._annex_rates = TokenBuckets(ANNEXES_RATE, ANNEXES_BURST, None, MAX_AUTHORS)
         self._annex_byte_rates = TokenBuckets(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
@@ -325,7 +325,9 @@ class DocumentStore:
     def _report_double_counter(self, statement: Record | Annex, message: str, changes: StoreChanges) -> None:
         if self._reported_counters.get(statement.node, 0) < statement.counter:
             self._reported_counters = self._reported_counters.set(statement.node, statement.counter)
-            changes.alarms.append(ReusedCounter(statement.node, statement.counter, DOUBLE_COUNTER.problem(message)))
+            changes.alarms.append(
+                ReusedCounter(statement.node, statement.counter, SEQUENCE_NUMBER_REUSED.problem(message))
+            )
 
     # Removes: leaves, evictions, and the other documents of admins.
 

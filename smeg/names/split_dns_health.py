@@ -16,7 +16,7 @@ from smeg.errors import Problem
 from smeg.model.settings.dns_records import DnsRecord, DnsServer
 from smeg.names.forwarding import ToSplitDns
 from smeg.names.named_mesh import NamedMesh
-from smeg.problems.names import OFFICE_DNS_SILENT
+from smeg.problems.names import SPLIT_DNS_UNRESPONSIVE
 from smeg.schedule import Schedule
 
 PROBE_INTERVAL_SECONDS = 5.0
@@ -49,7 +49,7 @@ class Suspect(Struct, eq=False):
     def problem(self) -> Problem:
         server = self.server.text(lambda key: self.mesh.index.members[key].record.name)
         message = f"the DNS server {server} of {self.domain.base} in {self.mesh.name} does not answer this host"
-        return OFFICE_DNS_SILENT.problem(message, port=self.server.port)
+        return SPLIT_DNS_UNRESPONSIVE.problem(message, port=self.server.port)
 
 
 class SplitDnsHealth:

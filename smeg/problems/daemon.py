@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg.problems.kind import ProblemKind, Severity
 
-RELEARN_HINT = "check the disk; the keys are intact"
+DATABASE_DAMAGED_HINT = "check the disk; the keys are intact"
 
 STORE_FAILED = ProblemKind(
     "store-failed",
@@ -23,7 +23,7 @@ DATABASE_DAMAGED = ProblemKind(
     "database-damaged",
     Severity.PROBLEM,
     "The database was damaged, and has lost some data about the mesh. This is shown for a day.",
-    RELEARN_HINT,
+    DATABASE_DAMAGED_HINT,
 )
 DOCUMENTS_LOST = ProblemKind(
     "documents-lost",
@@ -41,7 +41,7 @@ MESH_DAMAGED = ProblemKind(
     "restore mesh.json and the name, or join again; its keys are still there",
     restart="restart smeg-node, which then sets the damaged folder aside",
 )
-MESH_NEWER = ProblemKind(
+MESH_FORMAT_TOO_NEW = ProblemKind(
     "mesh-newer",
     Severity.PROBLEM,
     "A later version has written the folder of a mesh, and this version cannot read it.",
@@ -63,7 +63,7 @@ CANNOT_LISTEN = ProblemKind(
     "check address and port",
     address="use an IPv4 or IPv6 address, or * for all",
 )
-ADDRESS_NOT_HERE = ProblemKind(
+ADDRESS_NOT_LOCAL = ProblemKind(
     "address-not-here",
     Severity.PROBLEM,
     "`gossipAddress` is not an address of the host.",
@@ -85,7 +85,7 @@ CONNECTIONS_FULL = ProblemKind(
     "add peers to the mesh, so that each has fewer clients",
     files="raise the hard limit of open files for smeg-node to {limit}, and restart it",
 )
-SILENT_CONNECTIONS = ProblemKind(
+IDLE_CONNECTIONS = ProblemKind(
     "silent-connections",
     Severity.PROBLEM,
     "A host holds many connections to the gossip port without using them.",

@@ -48,7 +48,7 @@ EXIT_LOOP = ProblemKind(
     "This exit node is set to use other exit nodes that would send the traffic back to it.",
     "on one of these exit nodes, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
 )
-EXIT_GONE = ProblemKind(
+EXIT_UNAVAILABLE = ProblemKind(
     "exit-gone",
     Severity.PROBLEM,
     "The kill switch blocks internet traffic, because no exit node is available.",
@@ -57,7 +57,7 @@ EXIT_GONE = ProblemKind(
     "only queries to a DNS server on the LAN, run `smeg-cli exit use --local-names`",
     explains=(EXIT_NO_RESOLVER,),
 )
-RESOLVER_ON_LINK = ProblemKind(
+RESOLVER_LINK_LOCAL = ProblemKind(
     "resolver-on-link",
     Severity.PROBLEM,
     "The host uses an exit node, and has only DNS servers with link-local IPv6 addresses.",

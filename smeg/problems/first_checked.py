@@ -46,7 +46,7 @@ CODES_BY_VERSION = {
 }
 
 
-def was_overlooked(code: str, former_version: str) -> bool:
+def was_undetected_in(code: str, former_version: str) -> bool:
     """Whether the former version may have had this fault without reporting it."""
     if code not in KINDS or code in OWN_FAILURES.split():
         return False

@@ -39,21 +39,21 @@ TUNNEL_MISROUTED = ProblemKind(
     "The kernel refuses WireGuard's packets for all endpoints of a peer, or sends them into a mesh.",
     "remove it with `{command}`, or change the program that has added it",
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
-    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+    explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE),
 )
 NO_DEFAULT_ROUTE = ProblemKind(
     "no-default-route",
     Severity.EXPLANATION,
     "The host has no default route, and no route to the peers that were checked.",
     "connect this host to its network, or restore its default route",
-    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+    explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE),
 )
 MAIN_RULE_MISSING = ProblemKind(
     "main-rule-missing",
     Severity.PROBLEM,
     "No routing rule leads to the main table, as after `ip rule flush`.",
     "add it again with `{commands}`",
-    explains=(*tunnels.SILENCE, exits.EXIT_GONE, MISROUTED, TUNNEL_MISROUTED),
+    explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE, MISROUTED, TUNNEL_MISROUTED),
 )
 EXIT_DIVERTED = ProblemKind(
     "exit-diverted",
@@ -63,7 +63,7 @@ EXIT_DIVERTED = ProblemKind(
     refused="nothing was changed; turn that VPN off first",
     dns="tell the program behind {interface} not to set the DNS server; `ip rule` shows its routing rules",
     rules="`ip -{family} rule` shows them; if another VPN carries the internet traffic, turn that off",
-    explains=(*tunnels.SILENCE, exits.EXIT_GONE, MISROUTED, TUNNEL_MISROUTED),
+    explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE, MISROUTED, TUNNEL_MISROUTED),
 )
 SHARES_DIVERTED = ProblemKind(
     "shares-diverted",
@@ -80,14 +80,14 @@ HOST_NOT_SET_UP = ProblemKind(
     explains=(MISROUTED,),
     pending="see `smeg-cli status`",
 )
-EXIT_OPEN = ProblemKind(
+KILL_SWITCH_INACTIVE = ProblemKind(
     "exit-open",
     Severity.PROBLEM,
     "The kill switch is not in force: internet traffic can bypass the exit node, now or at the next boot.",
     explains=(),
     **NFT_REMEDIES,
 )
-EXIT_STAYS = ProblemKind(
+KILL_SWITCH_NOT_REMOVED = ProblemKind(
     "exit-stays",
     Severity.PROBLEM,
     "The kill switch could not be removed.",
@@ -95,28 +95,28 @@ EXIT_STAYS = ProblemKind(
     explains=(),
     **NFT_REMEDIES,
 )
-EXIT_UNTRANSLATED = ProblemKind(
+NAT_NOT_LOADED = ProblemKind(
     "exit-untranslated",
     Severity.PROBLEM,
     "The NAT table could not be loaded. Subnet routers, exit nodes and the IPv4 traffic of devices need it.",
     explains=(),
     **NFT_REMEDIES,
 )
-RULES_OPEN = ProblemKind(
+ACL_FAILED_OPEN = ProblemKind(
     "rules-open",
     Severity.PROBLEM,
     "The access rules could not be loaded, and the host may allow every member.",
     explains=(),
     **NFT_REMEDIES,
 )
-RULES_CLOSED = ProblemKind(
+ACL_FAILED_CLOSED = ProblemKind(
     "rules-closed",
     Severity.PROBLEM,
     "The access rules could not be loaded, and the host blocks all members.",
     explains=(),
     **NFT_REMEDIES,
 )
-RULES_OUTDATED = ProblemKind(
+ACL_OUTDATED = ProblemKind(
     "rules-outdated",
     Severity.PROBLEM,
     "The access rules could not be loaded, and earlier rules are in force.",
@@ -131,7 +131,7 @@ NO_FORWARDING = ProblemKind(
     "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)",
     ipv4="run `sysctl net.ipv4.ip_forward=1`; for a container, add `--sysctl net.ipv4.ip_forward=1`",
 )
-PACKET_FILTER = ProblemKind(
+FIREWALL_BLOCKS_MEMBERS = ProblemKind(
     "packet-filter",
     Severity.PROBLEM,
     "The host's firewall blocks packets of members, and the daemon may not or cannot open the firewall.",
@@ -159,21 +159,21 @@ OWN_TRAFFIC_DROPPED = ProblemKind(
     _FIND_CHAIN,
     suspects=_OPEN_CHAIN,
 )
-MEMBERS_DROPPED = ProblemKind(
+INBOUND_DROPPED = ProblemKind(
     "members-dropped",
     Severity.NOTE,
     "Counters show that another firewall drops the connections that members make to the host. This may be intended.",
     _FIND_CHAIN,
     suspects=_OPEN_CHAIN,
 )
-MESH_ADDRESSES_OPEN = ProblemKind(
+MESH_ADDRESSES_EXPOSED = ProblemKind(
     "mesh-addresses-open",
     Severity.NOTE,
     "The nftables table that shields the host's mesh addresses from the LAN is missing.",
     explains=(),
     **NFT_REMEDIES,
 )
-TABLES_NOT_HELD = ProblemKind(
+TABLES_NOT_OWNED = ProblemKind(
     "tables-not-held",
     Severity.NOTE,
     "A reload of the host's firewall would remove the nftables tables of smegmesh for a moment.",

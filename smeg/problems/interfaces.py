@@ -44,21 +44,21 @@ PORT_IN_USE = ProblemKind(
     "`ss -lunp` shows which process uses it",
     gossip="stop it (`ss -ltnp sport = :{port}` shows which one), or choose another gossipPort",
 )
-PORT_TAKEN = ProblemKind(
+FALLBACK_PORT_USED = ProblemKind(
     "port-taken",
     Severity.NOTE,
     "Another process has the mesh's UDP port, so the interface uses a different port.",
     "open UDP port {port} in your firewall; or, if the mesh has had the other port before, stop that process (`ss "
     "-lunp` shows it) and restart smeg-node",
 )
-DEVICE_GONE = ProblemKind(
+INTERFACE_GONE = ProblemKind(
     "device-gone",
     Severity.PROBLEM,
     "The interface has disappeared, or wireguard-go no longer answers.",
     "smeg-node creates it again",
     hung="smeg-node ends that process, and starts a new one",
 )
-DEVICE_FAILED = ProblemKind(
+INTERFACE_FAILED = ProblemKind(
     "device-failed",
     Severity.PROBLEM,
     "The kernel has refused to change the interface, or to report its state.",
@@ -91,7 +91,7 @@ WIREGUARD_IS_ROOT = ProblemKind(
 )
 
 
-def without_ipv6(is_absent: bool) -> Problem:
+def no_ipv6_problem(is_absent: bool) -> Problem:
     """The problem of a kernel that lacks IPv6 (`is_absent`), or has it disabled for new interfaces."""
     if is_absent:
         return IPV6_DISABLED.problem("the kernel has no IPv6, and every mesh needs it", "absent")

@@ -40,20 +40,20 @@ class ProblemKind:
         self.explains = frozenset(kind.code for kind in explains)
 
     def hint(self, remedy: str = DEFAULT_REMEDY, /, **values: object) -> str:
-        return encodable(self.remedies[remedy].format(**values))
+        return without_surrogates(self.remedies[remedy].format(**values))
 
     def problem(self, message: str, remedy: str = DEFAULT_REMEDY, /, **values: object) -> Problem:
         """`message` says what was seen."""
-        return Problem(self.code, encodable(message), self.hint(remedy, **values))
+        return Problem(self.code, without_surrogates(message), self.hint(remedy, **values))
 
     def error(self, message: str, remedy: str = DEFAULT_REMEDY, /, **values: object) -> LocalError:
-        return LocalError(self.code, encodable(message), self.hint(remedy, **values))
+        return LocalError(self.code, without_surrogates(message), self.hint(remedy, **values))
 
     def caused_by(self, cause: Problem, effect: str) -> Problem:
         """A problem that follows from an error, and so has the hint of that error."""
         return Problem(self.code, f"{effect}: {cause.message}", cause.hint or self.hint())
 
 
-def encodable(text: str) -> str:
+def without_surrogates(text: str) -> str:
     """Replace lone surrogates. Names of interfaces and files need not be UTF-8, but the daemon's responses must be."""
     return text.encode(errors="replace").decode()

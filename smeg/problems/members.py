@@ -22,19 +22,19 @@ EVICTED = ProblemKind(
     "An admin has removed the node from a mesh.",
     "if this was a mistake, an admin can create a new token with `smeg-cli invite`",
 )
-STAYS_OUT = ProblemKind(
+AUTO_JOIN_DISABLED = ProblemKind(
     "stays-out",
     Severity.PROBLEM,
     "The node does not join with its configured token, because it has left that mesh or was evicted from it.",
     "to rejoin, run `smeg-cli join-mesh FILE` with a token from `smeg-cli invite`; or remove the setting",
 )
-REPLACED = ProblemKind(
+REPLACED_BY_RESTORE = ProblemKind(
     "replaced",
     Severity.PROBLEM,
     "A backup of the node was restored on another machine, which has taken the node's place.",
     "to add this machine as another member, run `smeg-cli up CODE` here",
 )
-MEMBERSHIP_ENDED = ProblemKind(
+EPHEMERAL_MEMBERSHIP_ENDED = ProblemKind(
     "membership-ended",
     Severity.PROBLEM,
     "The node was an ephemeral member, and was offline for so long that its membership has ended.",
@@ -46,13 +46,13 @@ MEMBERSHIP_EXPIRED = ProblemKind(
     "The node's certificate has expired, so the node is no longer a member.",
     _JOIN_AGAIN,
 )
-MEMBERSHIP_ORPHANED = ProblemKind(
+CERTIFICATE_CHAIN_INVALID = ProblemKind(
     "membership-orphaned",
     Severity.PROBLEM,
     "The signatures that admitted the node are no longer valid, so the node is no longer a member.",
     _JOIN_AGAIN,
 )
-MEMBERSHIP_USURPING = ProblemKind(
+KEYS_ALREADY_IN_USE = ProblemKind(
     "membership-usurping",
     Severity.PROBLEM,
     "Another member has the keys of the node.",
@@ -64,7 +64,7 @@ MEMBERSHIP_QUARANTINED = ProblemKind(
     "More nodes have joined with the node's token than the token allows, so the node gets no traffic.",
     "ask an admin to evict the extra nodes: `smeg-cli status` there lists them",
 )
-MEMBERSHIP_ENDING = ProblemKind(
+CERTIFICATE_EXPIRING = ProblemKind(
     "membership-ending",
     Severity.PROBLEM,
     "The certificate of the node, or of the last admin, ends within 30 days.",
@@ -73,7 +73,7 @@ MEMBERSHIP_ENDING = ProblemKind(
     outdated="upgrade smeg-node on {names}, or start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them",
     last_admin="only the root key can renew it: run `smeg-cli root use FILE` on an admin",
 )
-TOKEN_OVERDRAWN = ProblemKind(
+TOKEN_USES_EXCEEDED = ProblemKind(
     "token-overdrawn",
     Severity.PROBLEM,
     "More nodes have joined with a token than the token allows. Only admins show this problem.",
@@ -92,33 +92,33 @@ SECOND_DAEMON = ProblemKind(
     admin="this daemon resumes when the other stops; it has an admin's key or the root key, so it never becomes a "
     "new member by itself: stop one of the two, and move its stateDir to a safe place",
 )
-DOUBLE_COUNTER = ProblemKind(
+SEQUENCE_NUMBER_REUSED = ProblemKind(
     "double-counter",
     Severity.PROBLEM,
     "A member has signed two different documents with the same serial number, as happens when two daemons have the "
     "same keys.",
     "two daemons may be running with the same state; stop one, and evict the node if this continues",
 )
-FALSELY_ACCUSED = ProblemKind(
+FALSE_FAILURE_REPORTS = ProblemKind(
     "falsely-accused",
     Severity.PROBLEM,
     "A member keeps reporting that the node has failed.",
     "other members now verify its reports first; check the network between the two, and if it may be compromised, "
     "have an admin evict it",
 )
-AUTHORITY_KEPT = ProblemKind(
+ADMIN_KEYS_LEFT_BEHIND = ProblemKind(
     "authority-kept",
     Severity.PROBLEM,
     "The node has left a mesh, but the root key or an admin key of that mesh is still on its disk.",
     "move them to a safe place, or to the folder of this mesh on another member",
 )
-DEVICE_CONTESTED = ProblemKind(
+DEVICE_KEY_CONFLICT = ProblemKind(
     "device-contested",
     Severity.PROBLEM,
     "Another peer claims a device with the same WireGuard key as a device of the node.",
     "remove the device on one of the two, or evict {name}",
 )
-TOO_MANY_STATIC = ProblemKind(
+TOO_MANY_DEVICES = ProblemKind(
     "too-many-static",
     Severity.PROBLEM,
     "The node is the spare peer of more devices than it can serve.",
@@ -148,13 +148,13 @@ TAGS_CONFLICT = ProblemKind(
     "One admin gave a tag to a member while another admin took the same tag away.",
     "run `smeg-cli grant` or `smeg-cli revoke` for it once more",
 )
-RULES_ON_TRIAL = ProblemKind(
+RULES_UNCONFIRMED = ProblemKind(
     "rules-on-trial",
     Severity.NOTE,
     "New access rules are on trial, and are rolled back unless an admin confirms them.",
     "to keep them, run `smeg-cli rules confirm` on an admin's machine",
 )
-PAST_IS_KEPT = ProblemKind(
+GC_BLOCKED = ProblemKind(
     "past-is-kept",
     Severity.NOTE,
     "Former ephemeral members cannot be garbage-collected, because a member runs an older version.",

@@ -35,7 +35,7 @@ CONTAINERS_NO_RESOLVER = ProblemKind(
     "check that this host resolves public names; if its DNS server is a container, give that container other "
     "upstream servers than {address}",
 )
-RESOLVED_UNTOLD = ProblemKind(
+RESOLVED_NOT_CONFIGURED = ProblemKind(
     "resolved-untold",
     Severity.PROBLEM,
     "The daemon could not configure systemd-resolved.",
@@ -48,7 +48,7 @@ RESOLVED_FALLBACK = ProblemKind(
     "if you need wildcards or split DNS, name the servers with DNS= in /etc/systemd/resolved.conf, and restart "
     "systemd-resolved",
 )
-HOSTS_UNWRITTEN = ProblemKind(
+HOSTS_FILE_UNWRITABLE = ProblemKind(
     "hosts-unwritten",
     Severity.PROBLEM,
     "The hosts file cannot be written.",
@@ -68,7 +68,7 @@ NAME_TAKEN = ProblemKind(
     "The node's name is the alias of another member.",
     "the name resolves to that member; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
 )
-RECORD_FULL = ProblemKind(
+MEMBER_RECORD_FULL = ProblemKind(
     "record-full",
     Severity.PROBLEM,
     "The configured services do not fit into the node's member record.",
@@ -86,25 +86,25 @@ ALIAS_SHARED = ProblemKind(
     "Another online ephemeral member from the same token has the node's alias.",
     "this is normal during a deployment; when one of them stops, the alias resolves to the other",
 )
-NAME_GIVEN = ProblemKind(
+NAME_SHADOWED_BY_RECORD = ProblemKind(
     "name-given",
     Severity.NOTE,
     "An admin's DNS record points the node's name or alias at another machine.",
     "`smeg-cli name list` shows its target; give this node another name or alias",
 )
-NAMES_CONFLICT = ProblemKind(
+DNS_RECORDS_CONFLICT = ProblemKind(
     "names-conflict",
     Severity.NOTE,
     "Two admins have changed a DNS record concurrently. A removal wins, and otherwise the later change.",
     "`smeg-cli name list` shows the records in force; repeat the command that you want to keep",
 )
-NAMES_UNREADABLE = ProblemKind(
+DNS_RECORDS_UNREADABLE = ProblemKind(
     "names-unreadable",
     Severity.NOTE,
     "An admin has signed DNS records that the node cannot read.",
     "upgrade smegmesh here; changing DNS records on this node would discard them",
 )
-NAMES_NOT_ACCEPTED = ProblemKind(
+DOMAIN_NOT_ACCEPTED = ProblemKind(
     "names-not-accepted",
     Severity.NOTE,
     "A mesh has DNS records in a custom domain that the host has not accepted.",
@@ -117,7 +117,7 @@ NAMES_NEED_DNS = ProblemKind(
     "follow the steps for systemd-resolved, dnsmasq or unbound in `smeg-cli manual dns`; without these steps, "
     "installing systemd-resolved discards the DNS servers in /etc/resolv.conf",
 )
-OFFICE_DNS_SILENT = ProblemKind(
+SPLIT_DNS_UNRESPONSIVE = ProblemKind(
     "office-dns-silent",
     Severity.NOTE,
     "The DNS server of a forwarded domain has not answered for 30 s, although the mesh has a route to it.",

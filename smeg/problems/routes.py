@@ -40,7 +40,7 @@ IPV4_TAKEN = ProblemKind(
     "Another node has the address in `ipv4Address`.",
     "this node takes it once {holder} moves or is evicted; or run `smeg-cli up --ipv4-address ADDRESS` here",
 )
-IPV4_UNFIT = ProblemKind(
+IPV4_OUT_OF_RANGE = ProblemKind(
     "ipv4-unfit",
     Severity.PROBLEM,
     "`ipv4Address` is outside the addresses for members.",
@@ -52,13 +52,13 @@ IPV4_UNUSED = ProblemKind(
     "`ipv4Address` is set, but IPv4 is off in the mesh.",
     "run `smeg-cli ipv4 on` on an admin's machine",
 )
-RANGE_CHANGED = ProblemKind(
+MAPPED_SUBNET_CHANGED = ProblemKind(
     "range-changed",
     Severity.PROBLEM,
     "A shared subnet has lost its mapped subnet (1:1 NAT) to another site.",
     "`smeg-cli shares` shows the mapped subnets",
 )
-RANGE_TAKEN = ProblemKind(
+MAPPED_SUBNET_TAKEN = ProblemKind(
     "range-taken",
     Severity.PROBLEM,
     "Another site has the mapped subnet that was chosen with `share --as`.",
@@ -70,7 +70,7 @@ ADVERTISE_REFUSED = ProblemKind(
     "The node lacks the permission to share a subnet, advertise a route or be an exit node.",
     "run `smeg-cli grant {mesh} {node} {option}` on an admin's machine",
 )
-OFFER_LIMITED = ProblemKind(
+ADVERTISING_LIMITED = ProblemKind(
     "offer-limited",
     Severity.NOTE,
     "The node may be a subnet router or an exit node in only some of its meshes.",
@@ -82,7 +82,7 @@ ROUTE_REFUSED = ProblemKind(
     "A member advertises a route that it may not advertise.",
     "an admin can allow it with `smeg-cli grant`, or evict that node",
 )
-TOO_MANY_OFFERS = ProblemKind(
+TOO_MANY_ROUTES = ProblemKind(
     "too-many-offers",
     Severity.PROBLEM,
     "The node has more routes than it can advertise.",
@@ -94,25 +94,25 @@ ANNEX_TOO_LARGE = ProblemKind(
     "The node's list of advertised routes is too large to be published.",
     "advertise fewer routes",
 )
-BRIDGED_AROUND = ProblemKind(
+BRIDGED_BY_OTHERS = ProblemKind(
     "bridged-around",
     Severity.PROBLEM,
     "The node is in two meshes that other nodes connect as bridges, but is not a bridge between them itself.",
     "set advertiseRoutes for all meshes that other nodes connect, or for none of them",
 )
-NAME_DOUBLED = ProblemKind(
+MESH_NAME_AMBIGUOUS = ProblemKind(
     "name-doubled",
     Severity.PROBLEM,
     "The key `meshes` in the configuration names a mesh, but two meshes of the node have that name.",
     "use ids instead of names in the configuration; this mesh is {mesh}",
 )
-SHARE_HIDDEN = ProblemKind(
+SHARED_SUBNET_SHADOWED = ProblemKind(
     "share-hidden",
     Severity.NOTE,
     "A tunnel or a container network on the host overlaps a shared subnet.",
     "give {interface} other addresses; or use the mapped subnet, which `smeg-cli shares` shows",
 )
-OFFER_WITHHELD = ProblemKind(
+ADVERTISEMENT_WITHHELD = ProblemKind(
     "offer-withheld",
     Severity.NOTE,
     "A member is set to be a subnet router or an exit node, but cannot serve at the moment.",

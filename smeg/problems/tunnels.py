@@ -22,7 +22,7 @@ NO_PEER = ProblemKind(
     "The node reaches no member, and they cannot connect to it: it is a client, is not reachable, or has a new "
     "address.",
     "smeg-node is connecting to them: run `smeg-cli status` again in a few seconds to see the results",
-    explains=(names.OFFICE_DNS_SILENT,),
+    explains=(names.SPLIT_DNS_UNRESPONSIVE,),
     no_route="connect this host to a network with a route to {host}; `ip route get {host}` shows the route",
     name_not_found="check with `getent hosts {host}` that this host has a working DNS server, and that the name "
     f"exists; if {{name}} has another name now, {_NEW_CODE}",
@@ -66,7 +66,7 @@ ENDPOINT_INSIDE_MESH = ProblemKind(
     "A member publishes an endpoint that lies in the mesh itself.",
     "set publicEndpoint on that node to an address outside the mesh",
 )
-UNREACHABLE = ProblemKind(
+PEER_UNREACHABLE = ProblemKind(
     "unreachable",
     Severity.PROBLEM,
     "A peer is alive, but has not answered through its tunnel for 10 s, or for 20 s if no cause was found.",
@@ -82,7 +82,7 @@ RELAYS_CAN_READ = ProblemKind(
     "install this version of smegmesh there, or evict these members",
     relay="install this version of smegmesh there, and give containers the capability NET_RAW",
 )
-SMALL_PACKETS = ProblemKind(
+PATH_MTU_TOO_SMALL = ProblemKind(
     "small-packets",
     Severity.NOTE,
     "The path MTU for UDP is too small, so a tunnel uses TCP.",
@@ -99,15 +99,15 @@ UDP_BLOCKED = ProblemKind(
     **_FOR_SILENT_TUNNELS,
     served="run `smeg-cli status` on {name}, which has chosen TCP and looks for the cause",
 )
-ALONE = ProblemKind(
+ISOLATED_PEER = ProblemKind(
     "alone",
     Severity.NOTE,
     "The node is a peer, and no other member answers, not even a member that should always be there.",
     "check the network connection of this host, and that the others are on; if they have new addresses, run "
     "`smeg-cli up` on an admin's machine, and on the others the command that it prints",
-    explains=(names.OFFICE_DNS_SILENT,),
+    explains=(names.SPLIT_DNS_UNRESPONSIVE,),
 )
-NOT_ALIVE = ProblemKind(
+MEMBERS_OFFLINE = ProblemKind(
     "not-alive",
     Severity.NOTE,
     "Members are quarantined, or a member is offline that others depend on: a subnet router, an exit node, the last "
@@ -119,7 +119,7 @@ NOT_ALIVE = ProblemKind(
     daemon="start smeg-node on {names} with `smeg-cli up`",
     quarantine="evict the members that you did not invite",
 )
-NOT_REACHED = ProblemKind(
+MEMBER_UNREACHABLE = ProblemKind(
     "not-reached",
     Severity.NOTE,
     "A member is alive, but packets do not reach it. The member is a client, or a peer that is reached through a "
@@ -134,5 +134,5 @@ NO_ML_KEM = ProblemKind(
     "install version 48 or later of it from PyPI, and restart smeg-node; or set `presharedKeys: false`",
 )
 
-SILENCE = (NO_PEER, UNREACHABLE, UDP_BLOCKED, ALONE, NOT_REACHED)
+CONNECTIVITY_SYMPTOMS = (NO_PEER, PEER_UNREACHABLE, UDP_BLOCKED, ISOLATED_PEER, MEMBER_UNREACHABLE)
 """The symptoms of a host that WireGuard and gossip packets cannot leave. A known cause suppresses them."""

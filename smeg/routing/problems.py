@@ -8,21 +8,21 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import free_mesh_network, unmapped
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.problems.exits import EXIT_GONE, EXIT_LOOP
+from smeg.problems.exits import EXIT_LOOP, EXIT_UNAVAILABLE
 from smeg.problems.routes import (
     ADVERTISE_REFUSED,
-    BRIDGED_AROUND,
+    ADVERTISING_LIMITED,
+    BRIDGED_BY_OTHERS,
     IPV4_CHANGED,
     IPV4_CLASH,
     IPV4_FULL,
+    IPV4_OUT_OF_RANGE,
     IPV4_TAKEN,
-    IPV4_UNFIT,
     IPV4_UNUSED,
-    NAME_DOUBLED,
+    MAPPED_SUBNET_CHANGED,
+    MAPPED_SUBNET_TAKEN,
+    MESH_NAME_AMBIGUOUS,
     NETWORK_LOST,
-    OFFER_LIMITED,
-    RANGE_CHANGED,
-    RANGE_TAKEN,
     UPLINK_LOST,
 )
 
@@ -39,7 +39,7 @@ def advertise_refused(prefix: IPv4Network | IPv6Network, mesh_name: str, own_nam
 def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
     offer = "exit node service" if prefix == DEFAULT else prefix
     message = f"this node does not offer {offer} in {mesh_name}, because its certificate there does not allow that"
-    return OFFER_LIMITED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
+    return ADVERTISING_LIMITED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
 
 
 def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
@@ -55,12 +55,12 @@ def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
 def bridged_around(apart: str, bridged: str) -> Problem:
     """The arguments are the names of two of this node's meshes. It does not bridge `apart`."""
     message = f"other nodes bridge {apart} and {bridged}, but this node does not: traffic between them may be lost here"
-    return BRIDGED_AROUND.problem(message)
+    return BRIDGED_BY_OTHERS.problem(message)
 
 
 def duplicate_mesh_name(name: str, mesh: str) -> Problem:
     message = f"two meshes of this node are called {name}, so the settings for that name apply to neither"
-    return NAME_DOUBLED.problem(message, mesh=mesh)
+    return MESH_NAME_AMBIGUOUS.problem(message, mesh=mesh)
 
 
 def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
@@ -82,7 +82,7 @@ def address_taken(address: IPv4Address, holder: str, state: str) -> Problem:
 
 def address_out_of_range(chosen: IPv4Address, mesh: IPv4Network) -> Problem:
     message = f"this node cannot take the IPv4 address {chosen}, because its last two octets are not for members"
-    return IPV4_UNFIT.problem(message, first=mesh[1], last=mesh[mesh.num_addresses // 2 - 1])
+    return IPV4_OUT_OF_RANGE.problem(message, first=mesh[1], last=mesh[mesh.num_addresses // 2 - 1])
 
 
 def address_unused(chosen: IPv4Address) -> Problem:
@@ -91,12 +91,12 @@ def address_unused(chosen: IPv4Address) -> Problem:
 
 def range_lost(network: IPv4Network, mapped: IPv4Network | None, competitor: str) -> Problem:
     message = f"{network} no longer has the mapped subnet {mapped}: {competitor} had taken it, too, and keeps it"
-    return RANGE_CHANGED.problem(message)
+    return MAPPED_SUBNET_CHANGED.problem(message)
 
 
 def range_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:
     message = f"{network} is shared without a mapped subnet, because the site {site} has {mapped}"
-    return RANGE_TAKEN.problem(message, network=network)
+    return MAPPED_SUBNET_TAKEN.problem(message, network=network)
 
 
 def ipv4_full(mesh: IPv4Network) -> Problem:
@@ -117,5 +117,5 @@ def exit_gone(name: str, blocks_ipv4: bool, blocks_devices: bool = False) -> Pro
     message = f"{traffic} to the internet is blocked by the kill switch, because {why}"
     if blocks_devices:
         also = "this also blocks the DNS queries of this peer's devices to the internet, even without --exit"
-        return EXIT_GONE.problem(f"{message}; {also}", "devices")
-    return EXIT_GONE.problem(message)
+        return EXIT_UNAVAILABLE.problem(f"{message}; {also}", "devices")
+    return EXIT_UNAVAILABLE.problem(message)

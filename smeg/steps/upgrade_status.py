@@ -9,7 +9,7 @@ from __future__ import annotations
 from smeg.commands.node import Status
 from smeg.commands.values import ProblemRow
 from smeg.edges.system.installation import own_folder, version_before_upgrade
-from smeg.problems.first_checked import was_overlooked
+from smeg.problems.first_checked import was_undetected_in
 
 
 class StatusDuringUpgrade(Status):
@@ -23,7 +23,7 @@ def separate_newly_checked_problems(status: Status) -> Status:
     previous_version = version_before_upgrade(own_folder())
     if previous_version is None:
         return status
-    overlooked = [each for each in status["problems"] if was_overlooked(each["code"], previous_version)]
+    overlooked = [each for each in status["problems"] if was_undetected_in(each["code"], previous_version)]
     others = [each for each in status["problems"] if each not in overlooked]
     result: StatusDuringUpgrade = {**status, "problems": others, "overlooked": overlooked}
     return result

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from smeg import __version__
-from smeg.problems.first_checked import CODES_BY_VERSION, OWN_FAILURES, was_overlooked
+from smeg.problems.first_checked import CODES_BY_VERSION, OWN_FAILURES, was_undetected_in
 from tests.cli.commands import STATUS, run
 from tests.helpers.canned_daemon import CannedDaemon
 
@@ -29,7 +29,7 @@ from tests.helpers.canned_daemon import CannedDaemon
 def test_only_a_newer_check_of_the_surroundings_finds_old_faults(
     code: str, former_version: str, expected: bool
 ) -> None:
-    assert was_overlooked(code, former_version) is expected
+    assert was_undetected_in(code, former_version) is expected
 
 
 def test_the_present_version_has_an_entry_and_no_code_has_two() -> None:

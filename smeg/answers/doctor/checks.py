@@ -16,7 +16,7 @@ from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
 from smeg.ports import in_words
 from smeg.problems.host import NO_FORWARDING
-from smeg.problems.interfaces import NO_BACKEND, without_ipv6
+from smeg.problems.interfaces import NO_BACKEND, no_ipv6_problem
 from smeg.public_addresses import is_public
 
 __all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
@@ -118,7 +118,7 @@ def _speed(facts: Facts) -> Iterable[Finding]:
 
 def _ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
     if not facts.ipv6 or facts.ipv6_disabled:
-        problem = without_ipv6(is_absent=not facts.ipv6)
+        problem = no_ipv6_problem(is_absent=not facts.ipv6)
         yield Finding("ipv6", State.WRONG, problem.message, problem.hint)
     else:
         yield Finding("ipv6", State.GOOD, "IPv6 is on for new interfaces")

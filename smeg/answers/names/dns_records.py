@@ -24,11 +24,11 @@ from smeg.names.hosts_file import may_be_written
 from smeg.names.record_warnings import old_version_warnings
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import (
-    NAME_GIVEN,
+    DNS_RECORDS_UNREADABLE,
+    DOMAIN_NOT_ACCEPTED,
+    NAME_SHADOWED_BY_RECORD,
     NAMES_NEED_DNS,
-    NAMES_NOT_ACCEPTED,
     NAMES_NOT_FOUND,
-    NAMES_UNREADABLE,
     UPSTREAM_UNKNOWN,
 )
 
@@ -84,10 +84,12 @@ class NamesReport:
     def notes(self) -> Iterator[Problem]:
         view, states = self._view, {name: self._state(name) for name in self._records.by_key.values()}
         if not view.facts.settings.merged_names.is_complete:
-            yield NAMES_UNREADABLE.problem(f"an admin of {view.name} has signed DNS records that this node cannot read")
+            yield DNS_RECORDS_UNREADABLE.problem(
+                f"an admin of {view.name} has signed DNS records that this node cannot read"
+            )
         if waiting := outermost(name.base for name, state in states.items() if state == "not-accepted"):
             message = f"{view.name} has DNS records in {first_few(waiting)}, which this host has not accepted"
-            yield NAMES_NOT_ACCEPTED.problem(message, mesh=view.name, domain=waiting[0])
+            yield DOMAIN_NOT_ACCEPTED.problem(message, mesh=view.name, domain=waiting[0])
         if missed := [full_name(name.key, self._zone) for name, state in states.items() if state == "needs-dns"]:
             reason = "its hosts file gets only exact names with private addresses"
             yield NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, because {reason}")
@@ -101,7 +103,7 @@ class NamesReport:
             for label in names_of(view.table[view.own]):
                 if label in self._records.labels and self._records.labels[label].target != view.own:
                     message = f"{label}.{self._zone} does not resolve to this node, because a DNS record overrides it"
-                    yield NAME_GIVEN.problem(message)
+                    yield NAME_SHADOWED_BY_RECORD.problem(message)
 
     def _accepted(self) -> list[str]:
         return sorted(domain for domain, mesh in self._external_domains.accepted.items() if mesh == self._view.id)

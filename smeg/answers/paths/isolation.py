@@ -21,7 +21,7 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.ports import in_words, inviter_ports
 from smeg.problems.host import NO_DEFAULT_ROUTE
-from smeg.problems.tunnels import ALONE, NO_PEER, ONLY_CLIENTS
+from smeg.problems.tunnels import ISOLATED_PEER, NO_PEER, ONLY_CLIENTS
 from smeg.replacing import replace
 
 _REMEDIES = {
@@ -78,8 +78,8 @@ def isolation_note(view: MeshView) -> Problem:
     expected = (each for each in view.dialled if each.peer in view.table and view.table[each.peer].record.diallable)
     dialled = sorted(expected, key=_result_rank)
     if not dialled:
-        return ALONE.problem(message)
-    note = ALONE.problem(f"{message}: {_describe_attempts(view, dialled)}")
+        return ISOLATED_PEER.problem(message)
+    note = ISOLATED_PEER.problem(f"{message}: {_describe_attempts(view, dialled)}")
     return replace(note, hint=_remedy(view, view.table, dialled))
 
 

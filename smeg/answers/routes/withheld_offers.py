@@ -19,9 +19,9 @@ from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.withheld_offers import withheld_offers
-from smeg.problems.exits import EXIT_AVOIDED, EXIT_GONE
+from smeg.problems.exits import EXIT_AVOIDED, EXIT_UNAVAILABLE
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.problems.routes import OFFER_WITHHELD
+from smeg.problems.routes import ADVERTISEMENT_WITHHELD
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised
 
@@ -62,7 +62,7 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
         for (node, reason), offers in groups.items():
             name = "this node" if node == own else view.display_name(node)
             message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"
-            notes.append(OFFER_WITHHELD.problem(message, "own" if node == own else DEFAULT_REMEDY, name=name))
+            notes.append(ADVERTISEMENT_WITHHELD.problem(message, "own" if node == own else DEFAULT_REMEDY, name=name))
     return notes[:MAX_NOTES]
 
 
@@ -70,7 +70,7 @@ def with_withdrawal_reasons(
     problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy
 ) -> Problem:
     """If the problem is that no exit node is available, append the reasons of those that have withdrawn."""
-    if problem.code != EXIT_GONE.code:
+    if problem.code != EXIT_UNAVAILABLE.code:
         return problem
     reasons = {
         f"; {view.display_name(each.node)} has withdrawn: {each.reason}"

@@ -22,10 +22,10 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.paths.choice import Reason
 from smeg.problems.daemon import OVERLOADED
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
-from smeg.problems.interfaces import PORT_TAKEN
-from smeg.problems.members import ADMIN_KEY_ONLY_HERE, OLDER_VERSION, PAST_IS_KEPT, RULES_ON_TRIAL
+from smeg.problems.interfaces import FALLBACK_PORT_USED
+from smeg.problems.members import ADMIN_KEY_ONLY_HERE, GC_BLOCKED, OLDER_VERSION, RULES_UNCONFIRMED
 from smeg.problems.names import NAME_SHARED
-from smeg.problems.tunnels import NO_ML_KEM, NOT_REACHED, RELAYS_CAN_READ, SMALL_PACKETS, UDP_BLOCKED
+from smeg.problems.tunnels import MEMBER_UNREACHABLE, NO_ML_KEM, PATH_MTU_TOO_SMALL, RELAYS_CAN_READ, UDP_BLOCKED
 
 
 def general_notes(
@@ -66,7 +66,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
         return []
     alive = "they are alive" if len(unreached) > 1 else "it is alive"
     message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
-    return [diagnosed_problem(NOT_REACHED, message, view, best_diagnosed(view, unreached))]
+    return [diagnosed_problem(MEMBER_UNREACHABLE, message, view, best_diagnosed(view, unreached))]
 
 
 def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
@@ -82,13 +82,13 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     measured = [key for key in low_mtu if view.path_states[key].agreement.is_udp_mtu_low]
     if confirmed := _names(view, measured):
         message = f"the path MTU for UDP between this host and {confirmed} is too small; using TCP, which is slower"
-        found.append(SMALL_PACKETS.problem(message))
+        found.append(PATH_MTU_TOO_SMALL.problem(message))
     if inferred := _names(view, [key for key in low_mtu if key not in measured]):
         message = (
             f"large UDP packets from WireGuard's port get no answer from {inferred}, although a small packet from "
             "another port did; using TCP, which is slower"
         )
-        found.append(SMALL_PACKETS.problem(message, "other_port"))
+        found.append(PATH_MTU_TOO_SMALL.problem(message, "other_port"))
     if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
         names = _names(view, blocked)
         message = f"UDP packets got no answer between this host and {names}; using TCP, which is slower"
@@ -107,7 +107,7 @@ def _rules_on_trial(view: MeshView) -> list[Problem]:
         f"the access rules of {view.name} are on trial: "
         f"unless confirmed, they roll back at {until:%Y-%m-%d %H:%M:%S} UTC"
     )
-    return [RULES_ON_TRIAL.problem(message)]
+    return [RULES_UNCONFIRMED.problem(message)]
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -> Iterator[Problem]:
@@ -175,7 +175,7 @@ def _blocked_garbage_collection(view: MeshView) -> list[Problem]:
         return []
     older = first_few(member.record.name for member in members.values() if lacks_garbage_collection(member))
     message = f"{view.name} cannot garbage-collect its former ephemeral members, because of an older version on {older}"
-    return [PAST_IS_KEPT.problem(message)]
+    return [GC_BLOCKED.problem(message)]
 
 
 def _older_versions(view: MeshView) -> list[Problem]:
@@ -212,7 +212,7 @@ def _port_busy(view: MeshView) -> list[Problem]:
     if not view.busy_port or port is None:
         return []
     message = f"another process uses UDP port {view.busy_port}, so {view.name} uses port {port}"
-    return [PORT_TAKEN.problem(message, port=port)]
+    return [FALLBACK_PORT_USED.problem(message, port=port)]
 
 
 _NO_ML_KEM = NO_ML_KEM.problem(

@@ -21,7 +21,7 @@ from smeg.errors import Problem
 from smeg.model.devices.device_list import published_devices
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.problems.tunnels import NOT_ALIVE
+from smeg.problems.tunnels import MEMBERS_OFFLINE
 from smeg.routing.advertisement_labels import advertised
 
 CATCHING_UP_SECONDS = 5.0
@@ -41,7 +41,7 @@ def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fau
     notes = list(_dependency_notes(view, absent)) if absent else []
     if quarantined := first_few(member.record.name for member in view.quarantined):
         message = f"no traffic for {quarantined} in {view.name}: their token was used too often"
-        notes.append(NOT_ALIVE.problem(message, "quarantine"))
+        notes.append(MEMBERS_OFFLINE.problem(message, "quarantine"))
     return notes
 
 
@@ -71,7 +71,7 @@ def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]
             message = f"{fact} {names} in {view.name}, which {verb} needed for {purposes}"
             pruned_variant = "internet" if server else DEFAULT_REMEDY
             variant = pruned_variant if needed[0] in view.pruned else "daemon"
-            yield NOT_ALIVE.problem(message, variant, names=names, server=server)
+            yield MEMBERS_OFFLINE.problem(message, variant, names=names, server=server)
 
 
 def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:
@@ -82,7 +82,9 @@ def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:
         f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "
         f"the offline one provided {with_and(sorted(purposes))}"
     )
-    return NOT_ALIVE.problem(message, "replaced", name=name, mesh=view.name, old=name if is_only_one else short_id)
+    return MEMBERS_OFFLINE.problem(
+        message, "replaced", name=name, mesh=view.name, old=name if is_only_one else short_id
+    )
 
 
 def _is_public_peer(member: Member) -> bool:

@@ -19,7 +19,7 @@ from smeg.errors import Problem
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.names.aliases import alias_holder, may_share_alias
 from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_TAKEN
-from smeg.problems.tunnels import UNREACHABLE
+from smeg.problems.tunnels import PEER_UNREACHABLE
 
 UNREACHABLE_AFTER = 10.0
 """Seconds without a response after which a peer is a problem. Until then, another endpoint or a relay may work."""
@@ -93,6 +93,6 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     names, seconds = first_few(map(view.display_name, peers)), max(lost_for[key] for key in peers)
     if all(gossip_failed_too(view, key) for key in peers):
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
-        return [UNREACHABLE.problem(message, "no_gossip")]
+        return [PEER_UNREACHABLE.problem(message, "no_gossip")]
     message = f"WireGuard has had no answer from {names} for {seconds:.0f} s"
-    return [diagnosed_problem(UNREACHABLE, message, view, best_diagnosed(view, peers))]
+    return [diagnosed_problem(PEER_UNREACHABLE, message, view, best_diagnosed(view, peers))]

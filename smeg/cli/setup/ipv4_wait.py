@@ -10,14 +10,14 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
 from smeg.model.addressing.ipv4 import number_of
-from smeg.problems.routes import IPV4_TAKEN, IPV4_UNFIT, IPV4_UNUSED
+from smeg.problems.routes import IPV4_OUT_OF_RANGE, IPV4_TAKEN, IPV4_UNUSED
 from smeg.steps.polling import poll_for
 
 _TIMEOUT = 15.0
 """In seconds. A new member must first sync the state of the mesh."""
 _STALE_STATUS_SECONDS = 1.0
 """For this long, `status` may still report on the previously requested address."""
-_REFUSALS = (IPV4_TAKEN.code, IPV4_UNFIT.code, IPV4_UNUSED.code)
+_REFUSALS = (IPV4_TAKEN.code, IPV4_OUT_OF_RANGE.code, IPV4_UNUSED.code)
 
 
 def await_address(settings: CliSettings, mesh: str, requested: str) -> dict[str, Any]:

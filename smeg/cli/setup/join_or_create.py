@@ -27,7 +27,7 @@ from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, SmegError
 from smeg.local.codes.short_codes import Code
-from smeg.problems.members import NOT_JOINED, STAYS_OUT
+from smeg.problems.members import AUTO_JOIN_DISABLED, NOT_JOINED
 from smeg.replacing import replace
 from smeg.steps.inviting import may_belong_to_code
 from smeg.steps.new_mesh import create_mesh
@@ -105,7 +105,7 @@ def _await_configured_join(settings: CliSettings, deadline: float | None) -> boo
     def raise_if_not_joined() -> None:
         nonlocal waited
         for problem in settings.ask(STATUS({})).get("problems", []):
-            if problem["code"] in (NOT_JOINED.code, STAYS_OUT.code):
+            if problem["code"] in (NOT_JOINED.code, AUTO_JOIN_DISABLED.code):
                 waited = True
                 raise LocalError(problem["code"], problem["message"], problem["hint"])
 

@@ -44,7 +44,7 @@ from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
-from smeg.problems.interfaces import without_ipv6
+from smeg.problems.interfaces import no_ipv6_problem
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import load_config
 from smeg.steps.doctor import active_firewall, commands_to_open_ports, lan_only_hint
@@ -209,7 +209,7 @@ def _check_ipv6(is_running: bool) -> None:
         return
     config = load_config(None)
     if config.has_interfaces and (is_running or state == "absent" or not any(config.state_dir.glob("meshes/*"))):
-        problem = without_ipv6(is_absent=state == "absent")
+        problem = no_ipv6_problem(is_absent=state == "absent")
         raise LocalError(problem.code, problem.message, problem.hint)
 
 

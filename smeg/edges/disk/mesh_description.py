@@ -24,7 +24,7 @@ from smeg.errors import LocalError
 from smeg.model.devices.device_list import Device, read_devices
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
-from smeg.problems.daemon import MESH_NEWER
+from smeg.problems.daemon import MESH_FORMAT_TOO_NEW
 
 FORMAT = 1
 """The `format` field of `mesh.json`."""
@@ -141,7 +141,7 @@ def parse(data: bytes, mesh: str) -> Description:
     match value:
         case {"format": int(version)} if version > FORMAT:
             message = f"mesh.json of mesh {mesh} has format {version}; this program knows {FORMAT}"
-            raise MESH_NEWER.error(message)
+            raise MESH_FORMAT_TOO_NEW.error(message)
         case {
             "format": 1,
             "id": str(id_),

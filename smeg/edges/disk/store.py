@@ -49,7 +49,7 @@ from smeg.messages import Loaded
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.problems.daemon import DATABASE_DAMAGED, MESH_DAMAGED, STORE_FAILED
-from smeg.problems.members import REPLACED
+from smeg.problems.members import REPLACED_BY_RESTORE
 from smeg.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
@@ -284,7 +284,9 @@ class Store:
     def _is_replaced(self) -> bool:
         """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
         meshes = any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json"))
-        return not meshes and any(ended.problem.code == REPLACED.code for ended in read_ended_meshes(self._folder))
+        return not meshes and any(
+            ended.problem.code == REPLACED_BY_RESTORE.code for ended in read_ended_meshes(self._folder)
+        )
 
     def _may_be_from_image(self) -> bool:
         """Whether no mesh needs the keys, and other machines may have the same ones."""

@@ -19,7 +19,7 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
 from smeg.names.hosts_file import HostEntry, LongEntry, MeshZones, Written, own_lines, short_names_in, with_names
-from smeg.problems.names import HOSTS_UNWRITTEN
+from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 
 _MAX_BYTES = 64 * 1024 * 1024
 _REPLACED = "another program replaced the file"
@@ -170,7 +170,7 @@ def _write(file: int, content: bytes, start: int) -> None:
 def _failed(path: str, reason: str, is_full: bool = False) -> LocalError:
     message = f"cannot write the names of members to {path}: {reason}"
     if is_full:
-        return HOSTS_UNWRITTEN.error(message, "full")
+        return HOSTS_FILE_UNWRITABLE.error(message, "full")
     if os.path.exists(path):
-        return HOSTS_UNWRITTEN.error(message)
-    return HOSTS_UNWRITTEN.error(message, "missing")
+        return HOSTS_FILE_UNWRITABLE.error(message)
+    return HOSTS_FILE_UNWRITABLE.error(message, "missing")

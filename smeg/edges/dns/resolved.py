@@ -21,7 +21,7 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.command_sequence import CommandSequence
 from smeg.edges.system.root_requests import RegisterAtResolved
 from smeg.errors import Problem
-from smeg.problems.names import RESOLVED_UNTOLD
+from smeg.problems.names import RESOLVED_NOT_CONFIGURED
 from smeg.schedule import Schedule
 
 if TYPE_CHECKING:
@@ -236,7 +236,7 @@ def _commands(link: _Link, server: str) -> list[list[str]]:
 
 def _failure(interface: str, error: str) -> Problem:
     message = f"cannot register this node's DNS server with systemd-resolved ({interface}): {error}"
-    return RESOLVED_UNTOLD.problem(message)
+    return RESOLVED_NOT_CONFIGURED.problem(message)
 
 
 def _generation(interface: str, path: Path) -> Generation | None:

@@ -31,7 +31,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.root_requests import ChangeIptables
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
-from smeg.problems.host import PACKET_FILTER
+from smeg.problems.host import FIREWALL_BLOCKS_MEMBERS
 
 MAX_ROUNDS = 4
 """How often the firewalls are changed in one call of `ensure`, if other tools change them at the same time."""
@@ -178,7 +178,7 @@ class Firewalls:
         if errors := "; ".join(dict.fromkeys(error for chain, _ in closed if (error := self._error(chain)))):
             message += f": {errors}"
         command_line = " && ".join(dict.fromkeys(command for _, commands in closed for command in commands))
-        return PACKET_FILTER.problem(message, commands=command_line)
+        return FIREWALL_BLOCKS_MEMBERS.problem(message, commands=command_line)
 
     def _commands_for_user(self, chain: FilterChain, opening: Opening) -> list[str]:
         if chain.manager != "firewalld":

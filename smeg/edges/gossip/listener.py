@@ -22,11 +22,11 @@ from smeg.edges.system.own_process import OPEN_FILES
 from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import (
     ACCEPT_FAILED,
-    ADDRESS_NOT_HERE,
+    ADDRESS_NOT_LOCAL,
     CANNOT_LISTEN,
     CONNECTIONS_FULL,
+    IDLE_CONNECTIONS,
     PORT_FORBIDDEN,
-    SILENT_CONNECTIONS,
 )
 from smeg.problems.interfaces import PORT_IN_USE
 from smeg.problems.kind import DEFAULT_REMEDY
@@ -37,7 +37,7 @@ MSS = 1220
 """The TCP maximum segment size that fits IPv6's minimum MTU. It avoids path MTU black holes, where a connection would
 stall until each side considers the other dead."""
 SILENT_FLOOD_SHOWN_FOR = 60.0
-"""Seconds for which `SILENT_CONNECTIONS` and `CONNECTIONS_FULL` are reported after the last eviction."""
+"""Seconds for which `IDLE_CONNECTIONS` and `CONNECTIONS_FULL` are reported after the last eviction."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
@@ -169,7 +169,7 @@ class Listener:
         if self._flood_problem is None and schedule.now < ends_at:
             source = self.connections.flooded_by
             message = f"{source} holds many idle connections to port {self.port}"
-            self._flood_problem = SILENT_CONNECTIONS.problem(message)
+            self._flood_problem = IDLE_CONNECTIONS.problem(message)
         if self._flood_problem is not None and schedule.is_due(ends_at):
             self._flood_problem = None
 
@@ -204,7 +204,7 @@ def _bind_error(error: zmq.ZMQError, address: str, port: int) -> LocalError:
         case errno.EADDRINUSE:
             return PORT_IN_USE.error(f"another process uses port {port} at {address}", "gossip", port=port)
         case errno.EADDRNOTAVAIL | errno.ENODEV:
-            return ADDRESS_NOT_HERE.error(f"{address} is not an address of this machine")
+            return ADDRESS_NOT_LOCAL.error(f"{address} is not an address of this machine")
         case errno.EACCES:
             return PORT_FORBIDDEN.error(f"this user is not allowed to use port {port} at {address}")
         case _:

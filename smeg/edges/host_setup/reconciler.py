@@ -27,7 +27,7 @@ from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import TABLE
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan
 from smeg.model.host_setup.kernel_routing import Network
-from smeg.problems.host import EXIT_STAYS
+from smeg.problems.host import KILL_SWITCH_NOT_REMOVED
 from smeg.replacing import replace
 
 BOOT_FILE = "exit.nft"
@@ -116,7 +116,7 @@ def remove_kill_switch(folder: Path) -> None:
         with closing(tables.Tables()) as own:
             error = own.ensure_packet_path(None, ())
     if error and tables.has_kill_switch():
-        raise EXIT_STAYS.error(f"the kill switch could not be removed: {error}", "root")
+        raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
     remove_file(folder / BOOT_FILE)
     with closing(RouteSocket()) as ip:
         HostRouting(ip).remove_exit()

@@ -12,7 +12,7 @@ from smeg.errors import Problem
 from smeg.host.layout import Layout
 from smeg.host.misrouting import TunnelPackets, routing_problems
 from smeg.model.host_setup.kernel_routing import Network
-from smeg.problems.interfaces import DEVICE_FAILED
+from smeg.problems.interfaces import INTERFACE_FAILED
 from smeg.schedule import Schedule
 
 CONFIRMATIONS = 3
@@ -89,4 +89,4 @@ class RouteCheck:
             return routing_problems(layout, tunnels, look_up)
         except OSError as error:
             self._has_failed = True
-            return [DEVICE_FAILED.problem(f"cannot look up routes: {error.strerror}")]
+            return [INTERFACE_FAILED.problem(f"cannot look up routes: {error.strerror}")]

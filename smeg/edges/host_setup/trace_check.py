@@ -13,7 +13,7 @@ from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.misrouting import explain_route, resolve_route
 from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, Packet, RouteLookup
-from smeg.problems.kind import encodable
+from smeg.problems.kind import without_surrogates
 
 
 def checked_by_kernel(predicted: Trace) -> Trace:
@@ -29,7 +29,7 @@ def checked_by_kernel(predicted: Trace) -> Trace:
 
 def _checked(predicted: Trace) -> Trace:
     (packet, routed), *others = (resolve_route(ip_address(each), look_up) for each in predicted["addresses"])
-    checked: Trace = {**predicted, "interface": encodable(routed.interface), "notes": list(predicted["notes"])}
+    checked: Trace = {**predicted, "interface": without_surrogates(routed.interface), "notes": list(predicted["notes"])}
     is_for_mesh = bool(predicted["steps"] and predicted["steps"][0]["mesh"])
     if (is_for_mesh and not _enters_mesh(routed)) or (predicted["steps"] and not routed.interface):
         return _failure(checked, packet, routed)
@@ -53,7 +53,7 @@ def _enters_mesh(routed: RouteLookup) -> bool:
 
 def _describe_hop(routed: RouteLookup) -> str:
     gateway = f", through the gateway {routed.gateway}" if routed.gateway else ""
-    return encodable(f"the kernel sends these packets to {routed.interface}{gateway}")
+    return without_surrogates(f"the kernel sends these packets to {routed.interface}{gateway}")
 
 
 def _explain(packet: Packet, routed: RouteLookup) -> Problem:

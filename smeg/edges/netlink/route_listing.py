@@ -16,7 +16,7 @@ from smeg.edges.netlink.route_decoding import FAMILIES, ROUTE, RTM_GETROUTE, Ove
 from smeg.edges.netlink.route_lookup import matching_routes
 from smeg.model.host_setup.kernel_routing import PROTOCOL, ListedRoute, Network, Packet
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.problems.interfaces import DEVICE_FAILED
+from smeg.problems.interfaces import INTERFACE_FAILED
 
 MAX_LISTED = 4096
 """Routes per dump."""
@@ -33,7 +33,7 @@ def routes_to(networks: Collection[Network]) -> list[ListedRoute]:
         messages = chain.from_iterable(_messages(family, networks) for family in families)
         return list(dict.fromkeys(chain.from_iterable(map(decode_route, filter(OverlapFilter(networks), messages)))))
     except OSError as error:
-        raise DEVICE_FAILED.error(f"cannot read the routes of this host: {error.strerror}") from error
+        raise INTERFACE_FAILED.error(f"cannot read the routes of this host: {error.strerror}") from error
 
 
 def _messages(family: int, networks: Collection[Network]) -> Iterator[memoryview]:

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.interfaces import (
-    DEVICE_FAILED,
-    DEVICE_GONE,
+    INTERFACE_FAILED,
+    INTERFACE_GONE,
     INTERFACE_TAKEN,
     IPV6_DISABLED,
     NO_PERMISSION,
@@ -52,7 +52,7 @@ def error_for_errno(error_number: int, action: str, subject: str, codes: dict[in
         return device_gone(subject)
     if error_number == errno.EADDRINUSE:
         return PORT_IN_USE.error(message)
-    return DEVICE_FAILED.error(message)
+    return INTERFACE_FAILED.error(message)
 
 
 def no_permission(message: str) -> LocalError:
@@ -60,7 +60,7 @@ def no_permission(message: str) -> LocalError:
 
 
 def device_gone(name: str) -> LocalError:
-    return DEVICE_GONE.error(f"the interface {name} is gone")
+    return INTERFACE_GONE.error(f"the interface {name} is gone")
 
 
 def interface_taken(name: str, reason: str) -> LocalError:

@@ -43,7 +43,7 @@ from smeg.model.tunnels.interface import (
     RemovePeer,
     SetPeer,
 )
-from smeg.problems.interfaces import DEVICE_GONE, NO_BACKEND, WIREGUARD_IS_ROOT
+from smeg.problems.interfaces import INTERFACE_GONE, NO_BACKEND, WIREGUARD_IS_ROOT
 from smeg.replacing import replace
 
 START_SECONDS = 10.0
@@ -145,7 +145,7 @@ class UserspaceBackend(HostBackend):
                 self._timeouts = 0
                 return self._reader.read(response, time.time())
         message = f"{self._program} for {self._require_open().spec.name} has stopped answering"
-        raise DEVICE_GONE.error(message, "hung")
+        raise INTERFACE_GONE.error(message, "hung")
 
     def _set(self, action: str, request: bytes) -> None:
         error_number = self._uapi().set(request)

@@ -21,7 +21,7 @@ from smeg.errors import Problem
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.roster import Verdict
-from smeg.problems.members import TOKEN_OVERDRAWN
+from smeg.problems.members import TOKEN_USES_EXCEEDED
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 600.0
@@ -73,7 +73,7 @@ class MemberConfirmer(Behaviour):
             f"a token of {self._directory.mesh_name} was used too often, so these members are quarantined: "
             f"{names}{more}"
         )
-        return [TOKEN_OVERDRAWN.problem(message, mesh=self._directory.mesh_name, node=node_id(members[0].key)[:12])]
+        return [TOKEN_USES_EXCEEDED.problem(message, mesh=self._directory.mesh_name, node=node_id(members[0].key)[:12])]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:
         parts: defaultdict[int, set[NodeKey]] = defaultdict(set)

@@ -19,7 +19,7 @@ from smeg.local.devices.device_expiry import expired_here
 from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, valid_listing
 from smeg.model.devices.handshake_reports import MAX_EPOCH, NO_HANDSHAKE, HandshakeReport, published_report
-from smeg.problems.members import DEVICE_CONTESTED, TOO_MANY_STATIC
+from smeg.problems.members import DEVICE_KEY_CONFLICT, TOO_MANY_DEVICES
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
 
@@ -129,7 +129,7 @@ class ServedDevices(Behaviour):
             if competitors and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
                 name = directory.members[competitors[0]].record.name
                 message = f"members do not reach the device {client.name}, because {name} lists its key, too"
-                yield DEVICE_CONTESTED.problem(message, name=name)
+                yield DEVICE_KEY_CONFLICT.problem(message, name=name)
 
 
 def _is_worth_publishing(before: HandshakeReport, now: HandshakeReport) -> bool:
@@ -139,4 +139,4 @@ def _is_worth_publishing(before: HandshakeReport, now: HandshakeReport) -> bool:
 def _too_many(backed_up: int) -> Iterator[Problem]:
     if backed_up > MAX_BACKUP_DEVICES:
         message = f"{backed_up} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
-        yield TOO_MANY_STATIC.problem(message)
+        yield TOO_MANY_DEVICES.problem(message)

@@ -22,7 +22,7 @@ from smeg.local.record import sign_with_counter_jump
 from smeg.model.devices.device_list import LABEL as STATIC
 from smeg.model.devices.device_list import published_devices
 from smeg.model.devices.evictions import LABEL as EVICTED
-from smeg.problems.members import REPLACED
+from smeg.problems.members import REPLACED_BY_RESTORE
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -77,7 +77,7 @@ class BackupRecovery:
         if stored.stale or max(self._last_restored_at(), self._duplicate_restored_at) <= stored.restored:
             return None
         message = f"another machine has taken the place of this one in {stored.name}: a backup was restored there"
-        return REPLACED.problem(message)
+        return REPLACED_BY_RESTORE.problem(message)
 
     def _last_restored_at(self) -> int:
         """When the state of this node was restored last, as far as the members know."""

@@ -12,13 +12,13 @@ from smeg.errors import LocalError, Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.roster import Verdict
 from smeg.problems.members import (
+    CERTIFICATE_CHAIN_INVALID,
+    CERTIFICATE_EXPIRING,
+    EPHEMERAL_MEMBERSHIP_ENDED,
     EVICTED,
-    MEMBERSHIP_ENDED,
-    MEMBERSHIP_ENDING,
+    KEYS_ALREADY_IN_USE,
     MEMBERSHIP_EXPIRED,
-    MEMBERSHIP_ORPHANED,
     MEMBERSHIP_QUARANTINED,
-    MEMBERSHIP_USURPING,
 )
 from smeg.schedule import Schedule
 
@@ -33,12 +33,12 @@ _PROBLEMS = {
         "year",
     ),
     Verdict.ORPHANED: (
-        MEMBERSHIP_ORPHANED,
+        CERTIFICATE_CHAIN_INVALID,
         "this node is no longer in {mesh}: its token had expired, or the member that admitted it, or one with the same "
         "token, was evicted",
     ),
     Verdict.USURPING: (
-        MEMBERSHIP_USURPING,
+        KEYS_ALREADY_IN_USE,
         "another member of {mesh} has proven that it holds the keys of this node",
     ),
     Verdict.QUARANTINED: (
@@ -66,13 +66,13 @@ def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, ou
     """Times are in Unix seconds. `outdated` are the names of members that run release 0.1 or 1.1."""
     end = _expiry_text(expires, wall)
     if time_limited:
-        return MEMBERSHIP_ENDING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)
+        return CERTIFICATE_EXPIRING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)
     message = f"no admin of {mesh} has renewed the certificate of this node, which {end}"
     if not outdated:
-        return MEMBERSHIP_ENDING.problem(f"{message}; it stays a member, but nobody can join", mesh=mesh)
+        return CERTIFICATE_EXPIRING.problem(f"{message}; it stays a member, but nobody can join", mesh=mesh)
     names = ", ".join(sorted(outdated)[:5]) + (f" and {len(outdated) - 5} more" if len(outdated) > 5 else "")
     message += f"; it stays a member, except for the older versions on {names}"
-    return MEMBERSHIP_ENDING.problem(message, "outdated", names=names, mesh=mesh)
+    return CERTIFICATE_EXPIRING.problem(message, "outdated", names=names, mesh=mesh)
 
 
 class MembershipAlarms(Behaviour):
@@ -108,7 +108,7 @@ class MembershipAlarms(Behaviour):
             return None
         if self._verdict is Verdict.ENDED:
             message = f"this node was an ephemeral member of {self._name}, and was offline for too long"
-            return MEMBERSHIP_ENDED.problem(message)
+            return EPHEMERAL_MEMBERSHIP_ENDED.problem(message)
         return EVICTED.problem(f"an admin evicted this node from {self._name}")
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -136,7 +136,7 @@ class MembershipAlarms(Behaviour):
             f"the certificate of the last admin of {self._name} {end}; after that, members stay connected, but nobody "
             "can join"
         )
-        return MEMBERSHIP_ENDING.problem(message, "last_admin")
+        return CERTIFICATE_EXPIRING.problem(message, "last_admin")
 
     def problems(self) -> list[Problem]:
         return [each for each in (problem_of(self._verdict, self._name), self._warning) if each is not None]

@@ -34,7 +34,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.names.aliases import may_share_alias
 from smeg.notation import single_spaced
-from smeg.problems.names import RECORD_FULL
+from smeg.problems.names import MEMBER_RECORD_FULL
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -105,7 +105,7 @@ class OwnProfile(Behaviour):
             if profile != context.publisher.writer.wanted.profile:
                 context.publisher.writer.set_profile(profile)
         except ValueError as error:
-            failure = RECORD_FULL.problem(str(error))
+            failure = MEMBER_RECORD_FULL.problem(str(error))
         except LocalError as error:
             failure = error.problem
         if failure is None:

@@ -13,7 +13,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.tracked_map import changed_keys
-from smeg.problems.host import RULES_CLOSED, RULES_OPEN, RULES_OUTDATED
+from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
 from smeg.problems.nftables import nft_remedy
 from smeg.text_decoding import short_line
 
@@ -37,10 +37,10 @@ class FallbackPolicy(Enum):
 
 
 _FALLBACK_PROBLEMS = {
-    FallbackPolicy.OPEN: (RULES_OPEN, "allows all members"),
-    FallbackPolicy.CLOSED: (RULES_CLOSED, "blocks all members"),
-    FallbackPolicy.EARLIER_RULES: (RULES_OUTDATED, "still enforces earlier rules"),
-    FallbackPolicy.UNKNOWN: (RULES_OPEN, "may allow all members"),
+    FallbackPolicy.OPEN: (ACL_FAILED_OPEN, "allows all members"),
+    FallbackPolicy.CLOSED: (ACL_FAILED_CLOSED, "blocks all members"),
+    FallbackPolicy.EARLIER_RULES: (ACL_OUTDATED, "still enforces earlier rules"),
+    FallbackPolicy.UNKNOWN: (ACL_FAILED_OPEN, "may allow all members"),
 }
 """The problem kind, and the phrase for its message."""
 

@@ -30,7 +30,7 @@ from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.kind import ProblemKind
 from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
-from smeg.problems.names import NAMES_CONFLICT
+from smeg.problems.names import DNS_RECORDS_CONFLICT
 
 MAX_NAMED = 5
 """Tags or names that a message lists."""
@@ -122,7 +122,7 @@ def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
         return None
     names = short_list([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
-    return NAMES_CONFLICT.problem(message)
+    return DNS_RECORDS_CONFLICT.problem(message)
 
 
 def short_list(words: list[str]) -> str:

@@ -11,13 +11,22 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from smeg.errors import LocalError
-from smeg.problems.tunnels import ALONE, NO_PEER, NOT_ALIVE, NOT_REACHED, UDP_BLOCKED, UNREACHABLE
+from smeg.problems.tunnels import (
+    ISOLATED_PEER,
+    MEMBER_UNREACHABLE,
+    MEMBERS_OFFLINE,
+    NO_PEER,
+    PEER_UNREACHABLE,
+    UDP_BLOCKED,
+)
 
 MAX_FINDINGS = 10
 """How many problems, and how many notes, are shown for one machine. A daemon lists root causes first."""
 MAX_CHARACTERS = 1000
 """A longer message or hint is cut off."""
-_SYMPTOMS = frozenset(kind.code for kind in (NO_PEER, UNREACHABLE, NOT_REACHED, UDP_BLOCKED, ALONE, NOT_ALIVE))
+_SYMPTOMS = frozenset(
+    kind.code for kind in (NO_PEER, PEER_UNREACHABLE, MEMBER_UNREACHABLE, UDP_BLOCKED, ISOLATED_PEER, MEMBERS_OFFLINE)
+)
 
 
 class Finding(Struct, frozen=True):

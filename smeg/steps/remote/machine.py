@@ -17,7 +17,7 @@ from smeg.edges.ssh.connection import COMMAND_SECONDS, MAX_REASON_CHARACTERS, UP
 from smeg.edges.system.installation import FROM_SOURCE, Manifest, installer_text
 from smeg.errors import LocalError, Problem
 from smeg.notation import short_repr
-from smeg.problems.interfaces import without_ipv6
+from smeg.problems.interfaces import no_ipv6_problem
 from smeg.steps.remote.builds import TOP_FOLDER
 
 AskPassword = Callable[[str], str | None]
@@ -101,7 +101,7 @@ class MachineInfo(Struct, frozen=True):
 
     def check_ipv6(self) -> None:
         if self.ipv6 != "on":
-            problem = without_ipv6(is_absent=self.ipv6 == "absent")
+            problem = no_ipv6_problem(is_absent=self.ipv6 == "absent")
             raise LocalError(problem.code, problem.message, _on_that_machine(problem.hint))
 
 
