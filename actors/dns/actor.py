@@ -34,7 +34,7 @@ from smeg.names.forwarding import ToSplitDns, ToUpstream
 from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, route_query
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
-from smeg.names.zone_meshes import SHORT
+from smeg.names.zone_meshes import SHORT_LABEL
 from smeg.problems.names import RESOLVED_FALLBACK
 from smeg.schedule import Schedule
 
@@ -201,7 +201,7 @@ class DnsActor(Actor):
         """Keep this server registered with systemd-resolved, with a search domain for the short names."""
         if self._domains_version != self._zone.version:
             self._domains_version = self._zone.version
-            search_domain = f".{SHORT}.{'.'.join(self._zone.apex)}"
+            search_domain = f".{SHORT_LABEL}.{'.'.join(self._zone.apex)}"
             for mesh in self._zone.started.values():
                 external = tuple(self._zone.external.domains(mesh.id))
                 resolved.add(mesh.id, mesh.interface, (*self._zones(mesh.id), search_domain), external)

@@ -132,7 +132,7 @@ class HostsActor(Actor):
         return self._report(decision)
 
     def _after_write(self, decision: Decision, clashing: list[Network], now: float) -> None:
-        zone, long_names = self._zone, {name for name, _ in self._zone.long_entries()}
+        zone, long_names = self._zone, {name for name, _ in self._zone.fqdn_entries()}
         self._written_records = frozenset(
             (mesh.id, given)
             for mesh, given in zone.given_names()
@@ -159,7 +159,7 @@ class HostsActor(Actor):
     def _write_names(self, decision: Decision, clashing: list[Network], now: float) -> bool:
         """Returns False if another program has the file open. Raises `LocalError`."""
         meshes, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
-        long_names = [(name, usable(addresses, clashing)) for name, addresses in self._zone.long_entries()]
+        long_names = [(name, usable(addresses, clashing)) for name, addresses in self._zone.fqdn_entries()]
         names = without_addresses_in(clashing, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in decision.given.values()}
         # The first entry with a label gets the short name.

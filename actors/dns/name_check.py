@@ -17,9 +17,9 @@ from actors.runtimes.base import Actor
 from smeg import messages as m
 from smeg.edges.dns.host_resolver import addresses_of, name_sources, settings_fingerprint
 from smeg.edges.dns.local_servers import dns_sockets
-from smeg.names.dns_messages import asked_name
+from smeg.names.dns_messages import query_name
 from smeg.names.resolver_checks import RANDOM_BYTES, ResolverChecks, dns_failure, hosts_file_failure
-from smeg.names.zone_meshes import CHECK, dotted
+from smeg.names.zone_meshes import TEST_LABEL_PREFIX, dotted
 from smeg.schedule import Schedule
 
 POLL_INTERVAL = 4.0
@@ -73,10 +73,10 @@ class NameCheck:
         """Call this for each query that reaches the DNS server."""
         if self._running is None and all(result is m.CheckResult.FOUND for result in self.results.values()):
             return
-        name = dotted(asked_name(raw))
+        name = dotted(query_name(raw))
         if self._running is not None and self._running.name == f"{name}.":
             self._running.has_arrived = True
-        elif not name.startswith(CHECK):
+        elif not name.startswith(TEST_LABEL_PREFIX):
             self._checks.note_query(name)
 
     def act(self, schedule: Schedule) -> None:
@@ -86,8 +86,8 @@ class NameCheck:
             ended, self._running = self._running, None
             if not ended.is_outdated:
                 self._checks.record(ended.domain, _result(ended), schedule.now)
-        if self._running is None and (upcoming := self._checks.upcoming()) is not None:
-            due_at, domain = upcoming
+        if self._running is None and (next_lookup := self._checks.next_lookup()) is not None:
+            due_at, domain = next_lookup
             if due_at > schedule.now:
                 schedule.wake_at(due_at)
             elif self._is_ready():
@@ -104,7 +104,7 @@ class NameCheck:
 
     def _start(self, domain: str, probe: Probe) -> None:
         # The final dot keeps the resolver from trying its search domains.
-        name = probe.name_in_file or f"{CHECK}{secrets.token_hex(RANDOM_BYTES)}.{domain}."
+        name = probe.name_in_file or f"{TEST_LABEL_PREFIX}{secrets.token_hex(RANDOM_BYTES)}.{domain}."
         lookup = self._running = _Lookup(domain, probe, name)
 
         def look_up() -> None:

@@ -57,9 +57,9 @@ class ShortNameManager:
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
         """The message for `status` and for the containers' DNS. Call this once the names resolve."""
-        clashes, given = tuple(clashes), self._last[1].given if self._last is not None else {}
+        clashes, assigned = tuple(clashes), self._last[1].assigned if self._last is not None else {}
         lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
-        in_force = {label: name.mesh for label, name in given.items() if name.long not in lost}
+        in_force = {label: name.mesh for label, name in assigned.items() if name.long not in lost}
         # A clash of this node's own name is harmless. Only the zone can tell which name that is just after a rename.
         meshes = self._zone.started.values()
         of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))

@@ -112,12 +112,12 @@ def rules_filter(
     behind = [network for target in targets if not target.is_self for network in target.networks]
 
     by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
-    sender_chains = {f"phone{at}": each for at, each in enumerate(senders.phones)}
+    sender_chains = {f"phone{at}": each for at, each in enumerate(senders.devices)}
     if senders.own:
         sender_chains["peer"] = senders.own
     chains += [chain(name, [*by_destination.allowing(each), "goto refused"]) for name, each in sender_chains.items()]
     from_devices = [
-        f"ip saddr {each} goto phone{at}" for at, phone in enumerate(senders.phones) for each in phone.networks
+        f"ip saddr {each} goto phone{at}" for at, phone in enumerate(senders.devices) for each in phone.networks
     ]
     from_this_host = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.filtered)]
 

@@ -24,16 +24,16 @@ from smeg.model.routes import exit_chains, shares, withheld_offers
 from smeg.problems.routes import TOO_MANY_ROUTES
 from smeg.routing.advertisement_budget import select_advertisements
 from smeg.routing.advertisement_labels import annex_bodies as bodies_of_advertisements
-from smeg.routing.received_advertisements import AFTER_START
+from smeg.routing.received_advertisements import RESTART_DELAY
 
 MIN_INTERVAL = 0.1
 """Seconds between two publications."""
-AFTER_CONFLICT = 1.0
+CONFLICT_DELAY = 1.0
 """Seconds to wait after seeing a newer annex of this node that this daemon did not sign. A second daemon may run with a
 copy of the state, and the two must not race."""
 MAX_TOMBSTONES = 64
 """Withdrawn labels that are kept before they are garbage-collected."""
-MAX_WITH_BODY = MAX_ANNEXES - MAX_TOMBSTONES
+MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
 """Labels with a body. Together with the tombstones, this is the most that other nodes store."""
 
 
@@ -72,7 +72,7 @@ class OwnAnnexes:
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
         self._writer.merge(self._replicated.values())
         self._resume_evictions(self._writer)
-        self._publish_at = now if self._writer.empty else now + AFTER_START
+        self._publish_at = now if self._writer.empty else now + RESTART_DELAY
 
     def set_advertisements(self, message: m.AdvertisementsChanged) -> None:
         self._advertised = message
@@ -85,7 +85,7 @@ class OwnAnnexes:
         if self._writer is None or self._replicated is before or not self._writer.merge(self._replicated.values()):
             return False
         self.has_changes = True
-        self._publish_at = max(self._publish_at, now + AFTER_CONFLICT)
+        self._publish_at = max(self._publish_at, now + CONFLICT_DELAY)
         self._resume_evictions(self._writer)
         return True
 
@@ -128,7 +128,7 @@ class OwnAnnexes:
         self.has_changes = False
         bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
         chosen = select_advertisements(
-            self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_WITH_BODY - len(bodies)
+            self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_LIVE_ANNEXES - len(bodies)
         )
         self._left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
@@ -180,7 +180,7 @@ class AnnexWriter:
 
     def sign_changes(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
         """Sign annexes and tombstones so that exactly `bodies` are in effect. Publish the result in its order."""
-        assert len(bodies) <= MAX_WITH_BODY
+        assert len(bodies) <= MAX_LIVE_ANNEXES
         wanted = self._filter_valid(bodies)
         tombstones = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
         newly_withdrawn = [label for label, annex in self._newest.items() if label not in wanted and annex.body]

@@ -16,16 +16,16 @@ from smeg.schedule import Schedule
 
 RETRY_AFTER_SECONDS = 30.0
 
-Step = Callable[[Schedule], list[Message]]
+Task = Callable[[Schedule], list[Message]]
 
 
 class BackgroundTasks:
     def __init__(self, mesh_name: str) -> None:
         self._mesh_name = mesh_name
-        self._failures: dict[Step, tuple[Problem, float]] = {}
+        self._failures: dict[Task, tuple[Problem, float]] = {}
         """For each failed task: its problem, and when to retry."""
 
-    def run(self, task: Step, schedule: Schedule) -> list[Message]:
+    def run(self, task: Task, schedule: Schedule) -> list[Message]:
         """Run a task, unless it is waiting for a retry."""
         if task in self._failures:
             if not schedule.is_due(self._failures[task][1]):

@@ -12,15 +12,15 @@ from smeg.errors import Problem
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.schedule import Schedule
 
-ASK_TIMEOUT = 4.0
+CONTACT_TIMEOUT = 4.0
 """Seconds that one contact has to respond, or more on a slow link."""
 ROUND_TRIPS = 6
 """Round trips from connecting to the response: four for the handshake, one for the hello, one for the request."""
-REPEAT_AFTER = 1.0
+RETRANSMIT_AFTER = 1.0
 """Seconds until the first retransmission of the request. The interval doubles."""
 JOIN_GIVE_UP_AFTER = 20.0
 """Seconds until the join fails."""
-LONGEST_JOIN = 50.0
+MAX_JOIN_SECONDS = 50.0
 """The limit in seconds to which a slow link can extend the join."""
 UNANSWERED = "connected, but the request to join got no answer"
 
@@ -35,10 +35,10 @@ class ContactAttempts:
         """The CURVE keys of the contacts that were found at the token's bootstrap addresses."""
         self._index = 0
         self._ask_at = now
-        self._repeat_interval = REPEAT_AFTER
-        self._next_contact_at = now + ASK_TIMEOUT
+        self._repeat_interval = RETRANSMIT_AFTER
+        self._next_contact_at = now + CONTACT_TIMEOUT
         self._give_up_at = now + JOIN_GIVE_UP_AFTER
-        self._give_up_limit = now + LONGEST_JOIN
+        self._give_up_limit = now + MAX_JOIN_SECONDS
         self._failures: dict[Endpoint, str] = {}
         self._timed_out_once: set[Endpoint] = set()
         """Endpoints that timed out once. They are retried with a longer timeout."""
@@ -64,7 +64,7 @@ class ContactAttempts:
         self._found.add(contact.curve)
         self._contacts.insert(self._index + is_next, contact)
         if not is_next:
-            self._ask_at, self._next_contact_at = now, now + ASK_TIMEOUT
+            self._ask_at, self._next_contact_at = now, now + CONTACT_TIMEOUT
             self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 
     def poll_send(self, schedule: Schedule) -> bool:
@@ -80,12 +80,12 @@ class ContactAttempts:
             for endpoint in silent.dial_endpoints:
                 self._failures.setdefault(endpoint, "no answer")
             self._advance_contact(now)
-            if silent.curve == self.contact.curve and now + ASK_TIMEOUT > self._give_up_at:
+            if silent.curve == self.contact.curve and now + CONTACT_TIMEOUT > self._give_up_at:
                 self._next_contact_at = self._give_up_at
         if not schedule.is_due(self._ask_at):
             return False
         self._ask_at = now + self._repeat_interval
-        self._repeat_interval = max(self._repeat_interval, min(2 * self._repeat_interval, ASK_TIMEOUT))
+        self._repeat_interval = max(self._repeat_interval, min(2 * self._repeat_interval, CONTACT_TIMEOUT))
         return True
 
     def ask_again(self, now: float) -> None:
@@ -98,13 +98,13 @@ class ContactAttempts:
 
     def _advance_contact(self, now: float) -> None:
         self._index = (self._index + 1) % len(self._contacts)
-        self._next_contact_at = now + ASK_TIMEOUT
+        self._next_contact_at = now + CONTACT_TIMEOUT
         has_failed_before = any(endpoint in self._failures for endpoint in self.contact.dial_endpoints)
-        self._ask_at = now + REPEAT_AFTER if has_failed_before else now
+        self._ask_at = now + RETRANSMIT_AFTER if has_failed_before else now
 
     def link_accepted(self, message: m.LinkAccepted, now: float) -> None:
         """Adapt the timeouts to the round-trip time of the connection."""
-        self._repeat_interval = max(REPEAT_AFTER, message.rtt.time_for(2))
+        self._repeat_interval = max(RETRANSMIT_AFTER, message.rtt.time_for(2))
         self._next_contact_at = max(self._next_contact_at, now + message.rtt.time_for(ROUND_TRIPS))
         self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 

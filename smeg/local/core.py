@@ -187,14 +187,14 @@ class Mesh(Scheduled):
 
     def _advance(self, schedule: Schedule) -> list[Message]:
         """Make the state transition that is due, if any."""
-        if self._lifecycle.is_member and (problem := self._recovery.why_replaced()) is not None:
+        if self._lifecycle.is_member and (problem := self._recovery.replacement_problem()) is not None:
             return self._stop(problem)
         match self._lifecycle.state:
             case State.JOINING if self._handshake is not None:
                 return self._continue_joining(self._handshake, schedule)
-            case State.SYNCING if not self._recovery.is_waiting(schedule) and schedule.is_due(self._activate_at):
+            case State.SYNCING if not self._recovery.poll_waiting(schedule) and schedule.is_due(self._activate_at):
                 return self._activate()
-            case State.LEAVING if self._behaviours.leaving.is_over(schedule):
+            case State.LEAVING if self._behaviours.leaving.poll_finished(schedule):
                 return self._stop(None)
         return []
 

@@ -65,7 +65,7 @@ class LeaveCommands:
 
         return Change(documents=documents, on_saved=saved, on_failed=failed)
 
-    def is_over(self, schedule: Schedule) -> bool:
+    def poll_finished(self, schedule: Schedule) -> bool:
         """Whether this node has left, and the leave has had time to spread."""
         return schedule.is_due(self._over_at)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.core import Message
 from smeg.names.zone import LookupResult, Zone
-from smeg.names.zone_meshes import SHORT, Name
+from smeg.names.zone_meshes import SHORT_LABEL, Name
 
 
 class ContainerZone(Zone):
@@ -34,4 +34,4 @@ class ContainerZone(Zone):
         found = self.find(name)
         if found is None:
             return False
-        return found.apex != self.apex or found.cname is not None or name[1:] == (SHORT, *self.apex)
+        return found.apex != self.apex or found.cname is not None or name[1:] == (SHORT_LABEL, *self.apex)

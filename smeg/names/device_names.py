@@ -42,7 +42,7 @@ class _SearchedZone(Zone):
 
     def find(self, name: Name) -> LookupResult | None:
         found = super().find(name)
-        if found is None or found.records or name[1:] != self._search_domain or name[0] in self._own.given.labels:
+        if found is None or found.records or name[1:] != self._search_domain or name[0] in self._own.dns_records.labels:
             return found
         elsewhere = [(name[0], label, *self.apex) for label in self.mesh_ids()]
         existing = [each for each in elsewhere if (result := Zone.find(self, each)) and result.records]

@@ -188,7 +188,7 @@ def query_flags(raw: bytes) -> dns.flags.Flag | None:
     return None if len(raw) < _HEADER_SIZE or flags & dns.flags.QR else flags
 
 
-def ordinary_query(raw: bytes) -> dns.message.Message | None:
+def parse_standard_query(raw: bytes) -> dns.message.Message | None:
     """None unless the bytes are a query with one question."""
     flags = query_flags(raw)
     if flags is None or dns.opcode.from_flags(flags) != dns.opcode.QUERY:
@@ -200,7 +200,7 @@ def ordinary_query(raw: bytes) -> dns.message.Message | None:
     return query if len(query.question) == 1 else None
 
 
-def asked_name(raw: bytes) -> Name:
+def query_name(raw: bytes) -> Name:
     """The name in a query's question, read without parsing the whole query. Empty if there is none."""
     try:
         return labels_of(dns.name.from_wire(raw, _HEADER_SIZE)[0])

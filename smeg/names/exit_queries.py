@@ -34,7 +34,7 @@ from msgspec import Struct
 from smeg.documents.addresses import overlay_prefix
 from smeg.names.dns_messages import MAX_UDP_SIZE, TTL, empty_response, error_header, labels_of, query_flags
 from smeg.names.zone import Zone, reverse_zone
-from smeg.names.zone_meshes import SHORT, dotted
+from smeg.names.zone_meshes import SHORT_LABEL, dotted
 
 LOCALHOST = dns.name.from_text("localhost")
 NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit node answers")
@@ -64,7 +64,7 @@ def hidden_meshes(zone: Zone, *visible: str) -> HiddenMeshes:
     names = {name for other in others for name in zone.mesh_zones(other)}
     networks = tuple(network for network, zones in zone.zones_by_network().items() if names.issuperset(zones))
     names |= {".".join(reverse_zone(overlay_prefix(other))) for other in others}
-    names.add(".".join((SHORT, *zone.apex)))
+    names.add(".".join((SHORT_LABEL, *zone.apex)))
 
     def has_external_name(name: dns.name.Name) -> bool:
         text = dotted(labels_of(name))

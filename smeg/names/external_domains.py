@@ -19,7 +19,7 @@ class ExternalDomains:
     def __init__(self) -> None:
         self.accepted: Mapping[str, str] = {}
         """The id of the mesh for each accepted domain."""
-        self.given: dict[str, DnsRecords] = {}
+        self.dns_records: dict[str, DnsRecords] = {}
         """The DNS records, by mesh id. A mesh is missing until its documents are loaded."""
         self._members: dict[str, Members] = {}
         self._endpoints: frozenset[str] | None = None
@@ -33,12 +33,12 @@ class ExternalDomains:
                 return True
             case m.FactsChanged(mesh, facts):
                 self._members[mesh], self._endpoints = message.members.members, None
-                before, self.given[mesh] = self.given.get(mesh), facts.settings.dns_records
-                return before is None or before.by_key != self.given[mesh].by_key
+                before, self.dns_records[mesh] = self.dns_records.get(mesh), facts.settings.dns_records
+                return before is None or before.by_key != self.dns_records[mesh].by_key
             case m.MeshStopped(mesh):
                 self._members.pop(mesh, None)
                 self._endpoints = None
-                return self.given.pop(mesh, None) is not None
+                return self.dns_records.pop(mesh, None) is not None
         return False
 
     def mesh_of(self, name: str) -> str | None:
@@ -47,8 +47,8 @@ class ExternalDomains:
 
     def find(self, name: str) -> DnsRecord | None:
         """The DNS record that covers `name`, in the mesh of `mesh_of`."""
-        given = self.given.get(self.mesh_of(name) or "")
-        found = given.covering(f"{name}.") if given is not None else None
+        dns_records = self.dns_records.get(self.mesh_of(name) or "")
+        found = dns_records.covering(f"{name}.") if dns_records is not None else None
         return None if found is None or self.is_endpoint(name) else found
 
     def is_endpoint(self, name: str) -> bool:
@@ -60,9 +60,9 @@ class ExternalDomains:
         """The domains for which the host's resolver has to query this node. They are as specific as `MAX_DOMAINS`
         allows, so that few other names depend on the daemon."""
         accepted = [domain for domain, its_mesh in self.accepted.items() if its_mesh == mesh]
-        if not accepted or mesh not in self.given:
+        if not accepted or mesh not in self.dns_records:
             return outermost(accepted)
-        narrow = outermost(part for name in self.given[mesh].outside for part in self._accepted_parts(mesh, name))
+        narrow = outermost(part for name in self.dns_records[mesh].outside for part in self._accepted_parts(mesh, name))
         return narrow if len(narrow) <= MAX_DOMAINS else outermost(accepted)
 
     def _accepted_parts(self, mesh: str, name: DnsRecord) -> Iterator[str]:

@@ -30,9 +30,9 @@ _RESERVED_NAMES = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broa
 Address = IPv4Address | IPv6Address
 HostEntry = tuple[str, str, tuple[Address, ...]]
 """A label, the label of its mesh, and its addresses."""
-LongEntry = tuple[str, tuple[Address, ...]]
+FqdnEntry = tuple[str, tuple[Address, ...]]
 """An FQDN that has no single-label form, and its addresses."""
-Written = frozenset[tuple[bytes, bytes]]
+WrittenLines = frozenset[tuple[bytes, bytes]]
 """The address and the FQDN of each line that smeg-node has written."""
 MeshZones = Mapping[IPv4Network | IPv6Network, tuple[str, ...]]
 """The networks of each mesh, and the zones of its names, such as `home.smeg`."""
@@ -47,8 +47,8 @@ def with_names(
     hostname: str,
     meshes: MeshZones | None = None,
     zone: str = "smeg",
-    long_names: Iterable[LongEntry] = (),
-    written: Written = frozenset(),
+    long_names: Iterable[FqdnEntry] = (),
+    written: WrittenLines = frozenset(),
 ) -> bytes:
     """The hosts file with lines for exactly these names of members. New lines are appended.
 
@@ -87,7 +87,7 @@ def short_names_in(file: bytes) -> frozenset[str]:
     return frozenset(words[2].decode("latin-1") for words in lines if words[3:] == [b"#", OWN_COMMENT])
 
 
-def own_lines(file: bytes) -> Written:
+def own_lines(file: bytes) -> WrittenLines:
     lines = (line.partition(b"#") for line in file.splitlines() if OWN_COMMENT in line)
     marked = (text.split() for text, _, comment in lines if comment.strip() == OWN_COMMENT)
     return frozenset((words[0], words[1]) for words in marked if _is_own_format(words, min_dots=1))
@@ -121,7 +121,7 @@ def _line(address: Address, names: str) -> bytes:
     return f"{address} {names} # ".encode() + OWN_COMMENT + b"\n"
 
 
-def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: Written) -> list[bytes]:
+def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: WrittenLines) -> list[bytes]:
     """The part of each line that other tools wrote: the whole line, some of its names, or nothing. `rewritten` are the
     lines of smeg-node that another tool has changed."""
     block = _unmarked_block(lines)
@@ -151,7 +151,7 @@ def _short_forms(lines: Iterable[bytes], meshes: MeshZones) -> _ShortForms:
     return found
 
 
-def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortForms, rewritten: Written) -> bytes:
+def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortForms, rewritten: WrittenLines) -> bytes:
     if not line.startswith(b"#") and not _may_have_mesh_address(line):
         return line
     if b" ".join(line.split()) in (BEGIN, END):

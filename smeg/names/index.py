@@ -39,7 +39,7 @@ class MeshNames:
         self.members = Members()
         self.devices = DeviceIndex()
         """The devices that these members publish."""
-        self.given: Mapping[str, DnsRecord] = {}
+        self.dns_records: Mapping[str, DnsRecord] = {}
         """The DNS records that admins have added, by label."""
         self._pruned: frozenset[NodeKey] = frozenset()
         self._ids: dict[str, NodeKey] = {}
@@ -69,8 +69,8 @@ class MeshNames:
         key = self._ids.get(label)
         if key is not None:
             return (key,)
-        if label in self.given:
-            target = self.given[label].target
+        if label in self.dns_records:
+            target = self.dns_records[label].target
             return (target,) if not isinstance(target, SubnetHost) and target in self.members else ()
         claimants = self._aliases.get(label)
         if claimants:
@@ -82,7 +82,7 @@ class MeshNames:
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned
 
-    def offering(self, service: ServiceKey) -> tuple[NodeKey, ...]:
+    def providers_of(self, service: ServiceKey) -> tuple[NodeKey, ...]:
         """All live members that offer a service. If all are dead, the dead ones."""
         return self._prefer_alive(self._services.get(service, frozenset()))
 
@@ -112,7 +112,7 @@ class MeshNames:
 
     def devices_named(self, label: str) -> tuple[IPv6Address, ...]:
         """The devices to which a label resolves, if it resolves to no member."""
-        if self.members_named(label) or label in self.given:
+        if self.members_named(label) or label in self.dns_records:
             return ()
         found = self.devices.addresses_named(label)
         return tuple(found[peer] for peer in self._prefer_alive(found)[:MAX_MEMBERS])
@@ -144,8 +144,8 @@ class MeshNames:
     def chosen_labels(self) -> list[str]:
         """The labels that users have chosen: aliases, names, then DNS records. The order matters, because a reverse
         lookup in the hosts file finds the first label of an address."""
-        labels = {*self._aliases, *self._names, *self.given}
-        return sorted(labels, key=lambda label: (label in self.given, label not in self._aliases, label))
+        labels = {*self._aliases, *self._names, *self.dns_records}
+        return sorted(labels, key=lambda label: (label in self.dns_records, label not in self._aliases, label))
 
     def _prefer_alive(self, keys: Collection[NodeKey]) -> tuple[NodeKey, ...]:
         """The live members among `keys`. If all are dead, the dead ones."""

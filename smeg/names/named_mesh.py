@@ -33,17 +33,17 @@ class NamedMesh:
         self._for_devices = for_devices
         self.index = MeshNames()
 
-    def take(self, facts: MeshFacts) -> bool:
+    def set_facts(self, facts: MeshFacts) -> bool:
         """Replace the mesh's state. Returns whether members, devices or addresses have changed."""
         before, self.facts = self.facts, facts
-        self.index.given = self.given.labels
+        self.index.dns_records = self.dns_records.labels
         changed = self.index.set_members(facts.members)
         changed |= self.index.devices.replace_all(facts.devices)
         old, new = ((each.network, each.shown_numbers, each.sites) for each in (before, facts))
         return changed or old != new
 
     @property
-    def given(self) -> DnsRecords:
+    def dns_records(self) -> DnsRecords:
         """The DNS records that admins have added."""
         return self.facts.settings.dns_records
 
@@ -76,8 +76,8 @@ class NamedMesh:
         """The addresses of the members, the machine or the devices to which a label resolves."""
         if keys := self.index.members_named(label):
             return self.addresses(keys)
-        if label in self.given.labels:
-            return self.addresses_of(self.given.labels[label].target)
+        if label in self.dns_records.labels:
+            return self.addresses_of(self.dns_records.labels[label].target)
         return self.with_ipv4(self.index.devices_named(label))
 
     def labels_at(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
@@ -102,26 +102,26 @@ class NamedMesh:
         address = target.address if self.is_reached_directly(target) else self.facts.sites.address_of(target)
         return () if address is None else (address,)
 
-    def is_here(self, target: NodeKey | SubnetHost) -> bool:
+    def is_local(self, target: NodeKey | SubnetHost) -> bool:
         """Whether the target is this node, or in a subnet that this node shares."""
         if isinstance(target, SubnetHost):
             return any(each.site == target.site and target.address in each.network for each in self.routes.shares)
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
 
     def is_own_name(self, label: str) -> bool:
-        here = filter(self.is_here, self.index.members_named(label))
+        here = filter(self.is_local, self.index.members_named(label))
         return any(self.index.members[key].record.name == label for key in here)
 
     def is_reached_directly(self, target: NodeKey | SubnetHost) -> bool:
         """Whether the clients of this zone reach the target without the mesh."""
-        return not self._for_devices and self.is_here(target)
+        return not self._for_devices and self.is_local(target)
 
     def server_addresses(self, server: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses at which this node queries a DNS server. Empty while the mesh has no route there, because an
         exit node would then send the query to the internet."""
         if not isinstance(server, SubnetHost):
             return () if self.index.is_dead(server) else self.addresses_of(server)
-        if self.is_here(server):
+        if self.is_local(server):
             return (server.address,)
         return tuple(filter(self.routes_to, self.addresses_of(server)))
 

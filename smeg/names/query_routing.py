@@ -40,7 +40,7 @@ from smeg import messages as m
 from smeg.domains import is_within
 from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import VisibleNames
-from smeg.names.dns_messages import asked_name, empty_response, labels_of, ordinary_query
+from smeg.names.dns_messages import empty_response, labels_of, parse_standard_query, query_name
 from smeg.names.exit_queries import HiddenMeshes, final_answer, query_for_original_server, read_query
 from smeg.names.forwarding import (
     ForwardedQuery,
@@ -52,7 +52,7 @@ from smeg.names.forwarding import (
     ToUpstream,
 )
 from smeg.names.zone import Zone
-from smeg.names.zone_meshes import dotted, is_check
+from smeg.names.zone_meshes import dotted, is_test_name
 
 _ADDRESS_TYPES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
 """Public records of these types would let a client bypass the mesh's own record for a name."""
@@ -88,7 +88,7 @@ class Device(Struct, frozen=True):
 class ExitUser(Struct, frozen=True):
     hidden: HiddenMeshes
     exit_id: str
-    named_server: Callable[[], tuple[str, int] | None]
+    original_server: Callable[[], tuple[str, int] | None]
     """Returns the original destination of the query, if the user may reach that server through this exit node."""
 
 
@@ -114,12 +114,12 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
         case Container():
             return _for_container(raw, requester)
     zone = requester.zone
-    is_accepted = zone.external.accepted and zone.accepting_mesh(asked_name(raw)) is not None
-    if not is_accepted or (query := ordinary_query(raw)) is None:
+    is_accepted = zone.external.accepted and zone.accepting_mesh(query_name(raw)) is not None
+    if not is_accepted or (query := parse_standard_query(raw)) is None:
         return FromZone()
     if isinstance(requester, OtherMember):
         return _error(query, dns.rcode.REFUSED)
-    if is_check(asked_name(raw)):
+    if is_test_name(query_name(raw)):
         return FromZone()
     return _in_accepted_domain(query, zone) or FromZone()
 
@@ -128,7 +128,7 @@ def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
     query = read_query(raw, user.hidden, user.exit_id)
     is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
     direct_query = None if is_ordinary else query_for_original_server(raw)
-    if direct_query is not None and (server := user.named_server()) is not None:
+    if direct_query is not None and (server := user.original_server()) is not None:
         return ToOriginalServer(direct_query, server=server)
     return ToResolvers(query, user.hidden) if isinstance(query, dns.message.Message) else Reply(query)
 
@@ -139,7 +139,7 @@ def _for_container(raw: bytes, container: Container) -> Choice:
         return Reply(query)
     name = labels_of(query.question[0].name)
     # The daemon's checks arrive here if the host's resolver runs in a container.
-    choice = None if is_check(name) else _in_accepted_domain(query, container.zone)
+    choice = None if is_test_name(name) else _in_accepted_domain(query, container.zone)
     if isinstance(choice, Reply | ToSplitDns) or (choice is not None and container.has_upstream):
         return choice
     if choice is None and container.zone.has(name):
@@ -179,12 +179,12 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _error(query, dns.rcode.REFUSED)
     mesh, record = zone.started.get(mesh_id), zone.external.find(name)
-    if mesh_id not in zone.external.given or (record is not None and mesh is None):
+    if mesh_id not in zone.external.dns_records or (record is not None and mesh is None):
         # The mesh is still starting, and the name may be private.
         return _error(query, dns.rcode.SERVFAIL)
     if record is not None and not record.is_forwarded and question.rdtype in _ADDRESS_TYPES:
         return None
-    if mesh is not None and record is not None and (forwarded := mesh.given.forwarded(f"{name}.")) is not None:
+    if mesh is not None and record is not None and (forwarded := mesh.dns_records.forwarded(f"{name}.")) is not None:
         return ToSplitDns(query, mesh, forwarded) if record is forwarded else None
     if _is_multicast_name(query):
         return None if record is not None else _error(query, dns.rcode.NXDOMAIN)

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from smeg.domains import MAX_LENGTH, closest
 from smeg.messages import CheckResult
-from smeg.names.zone_meshes import CHECK
+from smeg.names.zone_meshes import TEST_LABEL_PREFIX
 
 FIRST_RETRY = 4.0
 """Seconds from the first failure until the next lookup. Each further wait is four times as long."""
@@ -21,8 +21,8 @@ FAILURE_THRESHOLD = 2
 TIMEOUT_THRESHOLD = 3
 RANDOM_BYTES = 3
 """The length of the random suffix of a test label, which is written in hexadecimal."""
-_LONGEST_DOMAIN = MAX_LENGTH - len(f"{CHECK}.") - 2 * RANDOM_BYTES
-_MOST_STEPS = 20
+_LONGEST_DOMAIN = MAX_LENGTH - len(f"{TEST_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
+_MAX_EXPONENT = 20
 """Caps the exponent. The wait has reached `LONGEST_RETRY` by then."""
 
 
@@ -53,7 +53,7 @@ class ResolverChecks:
         """Check all domains again."""
         self._domains = {domain: _Domain(now) for domain in self._domains}
 
-    def upcoming(self) -> tuple[float, str] | None:
+    def next_lookup(self) -> tuple[float, str] | None:
         """The time and the domain of the next lookup."""
         waiting = [(state.due_at, domain) for domain, state in self._domains.items() if state.due_at is not None]
         return min(waiting, default=None)
@@ -64,7 +64,7 @@ class ResolverChecks:
         if result is CheckResult.FOUND:
             self._domains[domain], self.results[domain] = _Domain(None), result
             return
-        state.due_at = now + min(FIRST_RETRY * 4 ** min(state.failures, _MOST_STEPS), LONGEST_RETRY)
+        state.due_at = now + min(FIRST_RETRY * 4 ** min(state.failures, _MAX_EXPONENT), LONGEST_RETRY)
         state.failures, state.failed_at = state.failures + 1, now
         if state.failures >= (TIMEOUT_THRESHOLD if result is CheckResult.NO_ANSWER else FAILURE_THRESHOLD):
             self.results[domain] = result
@@ -75,7 +75,7 @@ class ResolverChecks:
         domain = closest(name, self.results)
         if domain is not None and self.results[domain] in (CheckResult.NOT_ASKED, CheckResult.NO_ANSWER):
             state = self._domains[domain]
-            earlier = state.failed_at + FIRST_RETRY * 2 ** min(state.early_lookups, _MOST_STEPS)
+            earlier = state.failed_at + FIRST_RETRY * 2 ** min(state.early_lookups, _MAX_EXPONENT)
             if state.due_at is not None and earlier < state.due_at:
                 state.due_at, state.early_lookups = earlier, state.early_lookups + 1
 

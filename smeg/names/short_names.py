@@ -46,13 +46,13 @@ class MemberName(Struct, frozen=True):
 
 
 class Decision(Struct, frozen=True):
-    given: Mapping[str, MemberName]
+    assigned: Mapping[str, MemberName]
     """The short names that resolve to members."""
     clashes: tuple[ShortNameClash, ...]
 
     def undecided(self, labels: Iterable[str]) -> frozenset[str]:
         """The labels that are neither short names nor clashes yet."""
-        return frozenset(labels).difference(self.given, (clash.label for clash in self.clashes))
+        return frozenset(labels).difference(self.assigned, (clash.label for clash in self.clashes))
 
 
 class ShortNameOwners:
@@ -76,16 +76,16 @@ class ShortNameOwners:
         new name, the first gets it. `serves_dns`: whether this host serves its hosts file to other machines."""
         names = list(names)
         self._forget_unused(names, now)
-        given: dict[str, MemberName] = {}
+        assigned: dict[str, MemberName] = {}
         clashes = []
         for name in names:
             lookup = lookups.get(name.label)
             owner = self._assign_owner(name, lookup, serves_dns)
             if owner == name.mesh:
-                given[name.label] = name
+                assigned[name.label] = name
             if (competitor := _competitor(name, owner, lookup)) is not None:
                 clashes.append(ShortNameClash(name.label, name.long, competitor))
-        return Decision(given, tuple(clashes))
+        return Decision(assigned, tuple(clashes))
 
     def _assign_owner(self, name: MemberName, lookup: Lookup | None, serves_dns: bool) -> str | None:
         """Record the owner of a short name if it can be decided now. Returns the owner, if there is one."""

@@ -23,7 +23,7 @@ PROBE_INTERVAL_SECONDS = 5.0
 """The time between two probes."""
 FAILED_PROBES = 6
 """Consecutive failed probes until a problem is reported. By then a member that is switched off counts as dead."""
-WATCH_SECONDS = 300.0
+MONITOR_SECONDS = 300.0
 """How long a server is probed after the last query that timed out."""
 
 
@@ -33,14 +33,14 @@ class Suspect(Struct, eq=False):
     mesh: NamedMesh
     domain: DnsRecord
     server: DnsServer
-    test_at: float
+    probe_at: float
     until: float = 0.0
     failures: int = 0
 
     @property
     def is_in_use(self) -> bool:
         """Whether the server is in use. False if the domain has changed, or if the mesh has no route to the server."""
-        is_current = self.mesh.given.by_key.get(self.domain.key) == self.domain
+        is_current = self.mesh.dns_records.by_key.get(self.domain.key) == self.domain
         return is_current and bool(self.mesh.server_addresses(self.server.host))
 
     def test(self) -> ToSplitDns:
@@ -63,19 +63,19 @@ class SplitDnsHealth:
         self._suspects.clear()
 
     def query_unanswered(self, to: ToSplitDns, server: DnsServer, now: float) -> None:
-        new = Suspect(to.mesh, to.domain, server, test_at=now)
-        self._suspects.setdefault((to.mesh.id, to.domain, server), new).until = now + WATCH_SECONDS
+        new = Suspect(to.mesh, to.domain, server, probe_at=now)
+        self._suspects.setdefault((to.mesh.id, to.domain, server), new).until = now + MONITOR_SECONDS
 
     def take_due_probes(self, schedule: Schedule) -> list[Suspect]:
-        """Reschedule and return the servers to probe now. Each result has to be passed to `tested`."""
-        due = [each for each in self._suspects.values() if schedule.is_due(each.test_at)]
+        """Reschedule and return the servers to probe now. Each result has to be passed to `record_probe`."""
+        due = [each for each in self._suspects.values() if schedule.is_due(each.probe_at)]
         for each in due:
-            each.test_at = schedule.now + PROBE_INTERVAL_SECONDS
+            each.probe_at = schedule.now + PROBE_INTERVAL_SECONDS
             if schedule.now >= each.until or not each.is_in_use:
                 self._drop(each)
         return [each for each in due if each in self._suspects.values()]
 
-    def tested(self, suspect: Suspect, is_silent: bool) -> None:
+    def record_probe(self, suspect: Suspect, is_silent: bool) -> None:
         if is_silent:
             suspect.failures += 1
         else:

@@ -12,10 +12,10 @@ from dns.rdatatype import RdataType
 
 from smeg.schedule import Schedule
 
-SILENT_SECONDS = 10.0
+MIN_FAILING_SECONDS = 10.0
 """Queries have to fail for this long, without any success in between."""
 MIN_FAILURES = 3
-MANY_NAMES = 10
+MIN_FAILED_NAMES = 10
 """Before the first success, the probe queries the root zone. Some working servers refuse that, so a refusal counts only
 if this many different names have failed, too."""
 PROBE_INTERVAL_SECONDS = 5.0
@@ -51,10 +51,10 @@ class UpstreamHealth:
         self._failures += 1
         if query is not self._last_success:
             self._last_failure = query
-            if len(self._failed_names) < MANY_NAMES:
+            if len(self._failed_names) < MIN_FAILED_NAMES:
                 self._failed_names.update(str(question.name) for question in query.question)
-        elif self._failures > MIN_FAILURES and now - self._failing_since >= SILENT_SECONDS:
-            self.is_down |= not (is_refused and query is self._root) or len(self._failed_names) >= MANY_NAMES
+        elif self._failures > MIN_FAILURES and now - self._failing_since >= MIN_FAILING_SECONDS:
+            self.is_down |= not (is_refused and query is self._root) or len(self._failed_names) >= MIN_FAILED_NAMES
 
     def take_due_probes(self, schedule: Schedule) -> list[dns.message.Message]:
         """Reschedule and return the probes to send now. Their results have to be passed to `record`, too."""

@@ -35,7 +35,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
 from smeg.names.named_mesh import NamedMesh
-from smeg.names.zone_meshes import APEX, SHORT, Name, ZoneMeshes, dotted, is_check, reverse_name
+from smeg.names.zone_meshes import APEX, SHORT_LABEL, Name, ZoneMeshes, dotted, is_test_name, reverse_name
 from smeg.replacing import replace
 
 _REVERSE: Name = ("ip6", "arpa")
@@ -112,12 +112,14 @@ class Zone(ZoneMeshes):
     # Forward look-ups.
 
     def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
-        mesh, given = self.started.get(mesh_id), self.external.find(dotted(name))
-        if mesh is not None and is_check(name):
+        mesh, dns_records = self.started.get(mesh_id), self.external.find(dotted(name))
+        if mesh is not None and is_test_name(name):
             return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
-        if mesh is None or given is None or given.is_forwarded:
+        if mesh is None or dns_records is None or dns_records.is_forwarded:
             return None
-        return replace(self._with_addresses(mesh.addresses_of(given.target)), apex=tuple(given.base.split(".")))
+        return replace(
+            self._with_addresses(mesh.addresses_of(dns_records.target)), apex=tuple(dns_records.base.split("."))
+        )
 
     def _find_by_name(self, name: Name) -> LookupResult:
         match name:
@@ -125,9 +127,9 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex, records={"NS": (Target(self.server),)})
             case ("ns",):
                 return LookupResult(self.apex, records=self._server_records)
-            case (last,) if last == SHORT:
+            case (last,) if last == SHORT_LABEL:
                 return LookupResult(self.apex)
-            case (label, last) if last == SHORT:
+            case (label, last) if last == SHORT_LABEL:
                 return self._short_name(label)
         mesh = self._mesh_named(name[-1])
         if mesh is None:
@@ -143,10 +145,15 @@ class Zone(ZoneMeshes):
     def _in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
         """An admin's exact record takes precedence over the names of members, and those over a wildcard record."""
         key = dotted(name)
-        found, given = self._automatic_records(mesh, name), mesh.given.covering(key) if len(name) > 1 else None
-        if given is not None and (given.is_exact or not found.exists):
-            found = self._with_addresses(mesh.addresses_of(given.target))
-        if not found.exists and (key in mesh.given.parents or any(key == site for site, _ in mesh.facts.sites.ranges)):
+        found, dns_records = (
+            self._automatic_records(mesh, name),
+            mesh.dns_records.covering(key) if len(name) > 1 else None,
+        )
+        if dns_records is not None and (dns_records.is_exact or not found.exists):
+            found = self._with_addresses(mesh.addresses_of(dns_records.target))
+        if not found.exists and (
+            key in mesh.dns_records.parents or any(key == site for site, _ in mesh.facts.sites.ranges)
+        ):
             # Resolvers take NXDOMAIN to mean that there are no names below, either (RFC 8020).
             return LookupResult(self.apex)
         return found
@@ -158,7 +165,7 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex, records={"NS": (Target(("_ns", self._mesh_label(mesh), *self.apex)),)})
             case ("_ns",):
                 return LookupResult(self.apex, records=self._server_records)
-            case (_,) if is_check(name):
+            case (_,) if is_test_name(name):
                 return self._with_addresses(mesh.own_addresses)
             case (label,) if label in ("_tcp", "_udp"):
                 return LookupResult(self.apex, exists=label[1:] in index.protocols())
@@ -167,7 +174,7 @@ class Zone(ZoneMeshes):
                     return self._member_records(mesh, keys)
                 return self._with_addresses(mesh.addresses_named(label))
             case (service, protocol) if protocol in ("_tcp", "_udp"):
-                keys = index.offering((service[1:], protocol[1:]))
+                keys = index.providers_of((service[1:], protocol[1:]))
                 return self._service_records(mesh, keys, service, protocol, ("SRV",))
             case (protocol, label) if protocol in ("_tcp", "_udp"):
                 services = (service for key in index.members_named(label) for service in index.services(key))

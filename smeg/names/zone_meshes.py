@@ -15,9 +15,9 @@ Name = tuple[str, ...]
 """Labels in lower case, without the root."""
 APEX: Name = ("smeg",)
 """The default of `dnsZone`."""
-SHORT = "_short"
+SHORT_LABEL = "_short"
 """The search domain that completes single-label names is `_short.smeg`."""
-CHECK = "_smeg-check-"
+TEST_LABEL_PREFIX = "_smeg-check-"
 """The prefix of the names that the daemon looks up to test the host's resolver."""
 
 
@@ -47,7 +47,7 @@ class ZoneMeshes:
             self.version += 1
         match message:
             case m.FactsChanged(mesh_id, facts):
-                changed = self._mesh(mesh_id).take(facts)
+                changed = self._mesh(mesh_id).set_facts(facts)
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
                 changed, mesh.routes = mesh.routes.shares != message.shares, message
@@ -89,7 +89,7 @@ class ZoneMeshes:
         mesh_id = self.external.mesh_of(dotted(name)) if self.external.accepted else None
         if mesh_id is None:
             return None
-        labels = (SHORT, *self.started, *(mesh.name for mesh in self.started.values()))
+        labels = (SHORT_LABEL, *self.started, *(mesh.name for mesh in self.started.values()))
         return None if name[-len(self.apex) - 1 :] in ((label, *self.apex) for label in labels) else mesh_id
 
     def names(self) -> list[Name]:
@@ -140,19 +140,22 @@ class ZoneMeshes:
                 if found := index.devices_named(label):
                     yield label, mesh_label, mesh.with_ipv4(found)
 
-    def long_entries(self) -> Iterator[tuple[str, tuple[IPv4Address | IPv6Address, ...]]]:
+    def fqdn_entries(self) -> Iterator[tuple[str, tuple[IPv4Address | IPv6Address, ...]]]:
         """For the hosts file, the non-wildcard DNS records that have no single-label form: FQDN and addresses."""
         for mesh in self.started.values():
             mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
-            for key, given in mesh.given.by_key.items():
-                is_in_force = not given.is_outside or (
-                    self.accepting_mesh(tuple(given.base.split("."))) == mesh.id and self.external.find(given.base)
+            for key, dns_records in mesh.dns_records.by_key.items():
+                is_in_force = not dns_records.is_outside or (
+                    self.accepting_mesh(tuple(dns_records.base.split("."))) == mesh.id
+                    and self.external.find(dns_records.base)
                 )
-                if given.is_exact and "." in key and is_in_force:
-                    yield full_name(key, mesh_zone), mesh.addresses_of(given.target)
+                if dns_records.is_exact and "." in key and is_in_force:
+                    yield full_name(key, mesh_zone), mesh.addresses_of(dns_records.target)
 
     def given_names(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
-        return ((mesh, given) for mesh in self.started.values() for given in mesh.given.by_key.values())
+        return (
+            (mesh, dns_records) for mesh in self.started.values() for dns_records in mesh.dns_records.by_key.values()
+        )
 
     def _mesh_named(self, label: str) -> NamedMesh | None:
         """The mesh with this id or name. A name that two meshes have resolves to neither, so that a mesh that is joined
@@ -172,8 +175,8 @@ def dotted(name: Name) -> str:
     return ".".join(label.replace(".", "_") for label in name)
 
 
-def is_check(name: Name) -> bool:
-    return bool(name) and name[0].startswith(CHECK)
+def is_test_name(name: Name) -> bool:
+    return bool(name) and name[0].startswith(TEST_LABEL_PREFIX)
 
 
 def reverse_name(address: IPv6Address) -> Name:

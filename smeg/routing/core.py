@@ -36,19 +36,19 @@ from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_p
 from smeg.routing.advertisement_labels import advertised, read_advertisement
 from smeg.routing.own_offers import LOOP, NO_EXIT, UplinkHealth
 from smeg.routing.path_vector import PathVector
-from smeg.routing.problems import advertise_refused, bridged_around, duplicate_mesh_name, exit_loop, offer_limited
-from smeg.routing.received_advertisements import AFTER_START
+from smeg.routing.problems import advertise_refused, bridged_elsewhere, duplicate_mesh_name, exit_loop, offer_limited
+from smeg.routing.received_advertisements import RESTART_DELAY
 from smeg.routing.routed_mesh import RoutedMesh
 from smeg.schedule import Schedule, Scheduled
 
-GRACE = 3.0
+STARTUP_GRACE = 3.0
 """Seconds after the start of a mesh in which nothing is advertised there while other meshes are still starting.
 Otherwise a restarted daemon would withdraw its advertisements and then make them again."""
-WITHDRAWN_WITHIN = max(GRACE, AFTER_START) + 0.2
+WITHDRAWN_WITHIN = max(STARTUP_GRACE, RESTART_DELAY) + 0.2
 """Seconds after the start within which old advertisements are withdrawn."""
 MAX_PROBLEMS = 8
 """The maximum number of problems that are reported for one mesh."""
-EXPIRY_EVERY = 60.0
+EXPIRY_CHECK_INTERVAL = 60.0
 """Seconds between two checks whether certificates of other meshes have expired, by the wall clock."""
 
 
@@ -211,7 +211,7 @@ class RoutingTable(Scheduled):
     def _poll_timers(self, schedule: Schedule) -> set[str]:
         """The meshes whose timers are due. Also arms the timer for certificate expiry."""
         if self._expiry_at is None and any(routed.received.may_expire for routed in self._meshes.values()):
-            self._expiry_at = schedule.now + EXPIRY_EVERY
+            self._expiry_at = schedule.now + EXPIRY_CHECK_INTERVAL
         if schedule.is_due(self._expiry_at):
             # Check all certificates even if none has expired, because the wall clock may have been set back.
             self._expiry_at = None
@@ -243,7 +243,7 @@ class RoutingTable(Scheduled):
             return
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
-        routed.update_static_clients()
+        routed.update_device_routes()
         routed.update_ipv4(reached(self._policy.shares, self._health.lost), self._policy.ipv4, self._wall(), now)
         policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
@@ -261,7 +261,7 @@ class RoutingTable(Scheduled):
         return routed.grant(node) if routed is not None else None
 
     def _bridge_problem(self, unbridged: str, bridged: str) -> Problem:
-        return bridged_around(self._meshes[unbridged].name, self._meshes[bridged].name)
+        return bridged_elsewhere(self._meshes[unbridged].name, self._meshes[bridged].name)
 
     def _update_own_tables(self) -> None:
         """If this node has several addresses, keep a table for each of them."""
@@ -367,7 +367,7 @@ class RoutingTable(Scheduled):
         return [*found, *routed.received.refused()][:MAX_PROBLEMS]
 
     def _may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
-        """Whether all meshes have started, or `GRACE` is over."""
+        """Whether all meshes have started, or `STARTUP_GRACE` is over."""
         assert routed.started_at is not None
         starting = any(each.position is None for each in self._meshes.values())
-        return not starting or schedule.is_due(routed.started_at + GRACE)
+        return not starting or schedule.is_due(routed.started_at + STARTUP_GRACE)

@@ -36,7 +36,7 @@ CHECK_BURST = 16 * 1024 * 1024.0
 """The capacity of the token bucket, in bytes: twice as much as a member can publish."""
 ANNEX_COST = 16
 """The fixed cost of each annex, in bytes, even if it has not changed."""
-CERTIFICATE_SHARE = 4
+CERTIFICATE_COST_DIVISOR = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
 OwnGrant = Callable[[str, NodeKey], Grant | None]
 """Returns the permissions of a member of one of this node's own meshes."""
@@ -128,7 +128,7 @@ class MemberAdvertisements:
                     self._checked = None
                 self._certificates = published
                 self.foreign_proofs = ForeignMembers(published, self._verifier)
-                cost += sum(map(len, published)) // CERTIFICATE_SHARE
+                cost += sum(map(len, published)) // CERTIFICATE_COST_DIVISOR
         for label in sorted(changed):
             prefix, annex = advertised_prefix(label), annexes.get(label)
             if prefix is None or annex is None or not annex.body:

@@ -28,13 +28,13 @@ from smeg.model.routes.shares import Location, Range, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing import problems
-from smeg.routing.chosen_address import ChosenAddress
 from smeg.routing.claims import Conflict, OwnClaims
+from smeg.routing.configured_address import ConfiguredAddress
 
 TAKEOVER_DELAY = 3.0
 """Seconds for which a member's daemon may be down before another member takes over its shared subnets. A restart is
 quicker, and then no connection is reset."""
-REPORTED_FOR = 24 * 3600.0
+LOSS_REPORT_SECONDS = 24 * 3600.0
 """Seconds for which `status` says that this node has lost its address or a range."""
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
@@ -47,7 +47,7 @@ class MeshIpv4:
         self._network = ipv4.derived_network(mesh)
         self.number = 0
         """The number of this node's address; 0 if it needs none."""
-        self.chosen = ChosenAddress(mesh, own)
+        self.chosen = ConfiguredAddress(mesh, own)
         self._former_number = 0
         """The number from before the configured one was taken. The node falls back to it after losing a conflict."""
         self.shares: tuple[Share, ...] = ()
@@ -69,14 +69,14 @@ class MeshIpv4:
         """The age in seconds of each contested claim."""
         self._losses: list[tuple[float, Problem]] = []
         """(expiry time, problem) for each address or range that was lost in a conflict."""
-        self._unmet: list[Problem] = []
+        self._unmet_problems: list[Problem] = []
         """Problems for the number and the configured ranges that this node cannot get."""
         self._numbers: Mapping[NodeKey, int] = {}
         """The numbers of the other members. Empty if this node has no address."""
         self._addresses: TrackedMap[NodeKey, IPv6Network] = TrackedMap()
-        self._addressed: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
+        self._address_inputs: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
         """The network and the numbers from which `_addresses` was made."""
-        self._gateways: Mapping[IPv4Network, NodeKey] = {}
+        self._subnet_routers: Mapping[IPv4Network, NodeKey] = {}
         """The subnet router for each shared subnet."""
         self._down_since: dict[NodeKey, float] = {}
         """The members whose daemon is down while their host is up."""
@@ -100,9 +100,9 @@ class MeshIpv4:
         `wanted` are the subnets that this node is to share now. `needed`: it needs an address in any case. Returns
         whether its annexes have changed, and whether the routes have changed."""
         own_before = self.number, self.shares, self.held_for
-        routes_before = self._network, self._numbers, self._gateways
+        routes_before = self._network, self._numbers, self._subnet_routers
         self._network = facts.network
-        self._unmet = []
+        self._unmet_problems = []
         members, annexes, shared = facts.members, facts.annexes, facts.shares
         self._resume(members, annexes, shared.get(self._own, ()), wall, now)
         self._choose_ranges(facts, wanted, now)
@@ -113,15 +113,15 @@ class MeshIpv4:
             self.number = 0
             self._numbers = {}
         if not self.initial_sync.is_awaited and (unmet := self.chosen.problem(self.number, facts)):
-            self._unmet.append(unmet)
+            self._unmet_problems.append(unmet)
         self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.held_for = self._claims.published_values()
         self._losses = [loss for loss in self._losses if loss[0] > now]
-        self._choose_gateways({**shared, self._own: self._with_ages(self.shares, shared)}, pruned, now)
+        self._choose_subnet_routers({**shared, self._own: self._with_ages(self.shares, shared)}, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.held_for)
-        return own_changed, routes_before != (self._network, self._numbers, self._gateways)
+        return own_changed, routes_before != (self._network, self._numbers, self._subnet_routers)
 
-    def _choose_gateways(
+    def _choose_subnet_routers(
         self, shared: Mapping[NodeKey, Collection[Share]], pruned: Collection[NodeKey], now: float
     ) -> None:
         """Select the router for each shared subnet, and set `next_check`."""
@@ -131,9 +131,9 @@ class MeshIpv4:
         times = (*takeovers.values(), self._claims.next_check(), self.chosen.retry_at, *reports_end)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
         found = shares.routes(
-            self._network, self._own, shared, lambda node: node not in pruned, self._gateways, stopped
+            self._network, self._own, shared, lambda node: node not in pruned, self._subnet_routers, stopped
         )
-        self._gateways = {network: node for network, node in found.items() if self._accepts(network)}
+        self._subnet_routers = {network: node for network, node in found.items() if self._accepts(network)}
 
     def _accepts(self, network: IPv4Network) -> bool:
         """Ranges bypass the import filter, as they cannot shadow the host's own networks. A subnet's real prefix
@@ -141,9 +141,9 @@ class MeshIpv4:
         return network.subnet_of(self._network) or (self.imports.passes(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
-        return [*self._unmet, *(problem for _, problem in reversed(self._losses))]
+        return [*self._unmet_problems, *(problem for _, problem in reversed(self._losses))]
 
-    def hold_back(self, prefixes: Container[IPv6Network]) -> bool:
+    def withhold(self, prefixes: Container[IPv6Network]) -> bool:
         """Offer all `shares` but these, given as IPv4-mapped prefixes. Returns whether that changes anything."""
         before = self.offered
         self.offered = tuple(share for share in self.shares if ipv4.mapped(share.network) not in prefixes)
@@ -165,7 +165,7 @@ class MeshIpv4:
             return True
         self._given_up.add(conflict.claim)
         if loss is not None and not self._claims.is_tentative(conflict.claim, now):
-            self._losses.append((now + REPORTED_FOR, loss))
+            self._losses.append((now + LOSS_REPORT_SECONDS, loss))
         return False
 
     def _choose_ranges(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
@@ -227,7 +227,7 @@ class MeshIpv4:
         """Drop a configured range while another site has it, and record the problem. It is not replaced by another."""
         if not isinstance(share.range, IPv4Network) or ranges.get(share.range, share.location) == share.location:
             return share
-        self._unmet.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
+        self._unmet_problems.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
         return replace(share, range=0)
 
     def _choose_number(self, facts: MeshFacts, wall: int, now: float) -> None:
@@ -245,7 +245,7 @@ class MeshIpv4:
             automatic = ipv4.choose_number(self._own, self._former_number, self._taken(facts))
             self.number = automatic or ipv4.choose_number(self._own, 0, {*kept.values()})
             if not self.number:
-                self._unmet.append(problems.ipv4_full(self._network))
+                self._unmet_problems.append(problems.ipv4_full(self._network))
         # A competitor with the same number gets no route, because the address is still this host's.
         self._numbers = kept.change(dict.fromkeys((self._own, *self._competitors(facts))))
 
@@ -267,7 +267,7 @@ class MeshIpv4:
         if not competitors:
             return self._claims.try_keep(conflict, members, annexes, now)
         loss = problems.address_lost(self._network[self.number], members[holder or min(competitors)].record.name)
-        # `ChosenAddress.problem` reports the loss of a configured address instead.
+        # `ConfiguredAddress.problem` reports the loss of a configured address instead.
         return self._defend(conflict, members, annexes, None if self.number == self.chosen.number else loss, now)
 
     @property
@@ -275,25 +275,25 @@ class MeshIpv4:
         """This node's address, and the network of the mesh. None if this node needs none."""
         return IPv4Interface((self._network[self.number], self._network.prefixlen)) if self.number else None
 
-    def beyond(self) -> tuple[IPv4Network, ...]:
+    def remote_subnets(self) -> tuple[IPv4Network, ...]:
         """The subnets that are reached through other members, without their ranges."""
-        return tuple(network for network in sorted(self._gateways) if not network.subnet_of(self._network))
+        return tuple(network for network in sorted(self._subnet_routers) if not network.subnet_of(self._network))
 
     def addresses(self) -> Mapping[NodeKey, IPv6Network]:
         """The addresses of the other members, as IPv4-mapped IPv6 prefixes."""
-        (network, before), numbers = self._addressed, self._numbers
+        (network, before), numbers = self._address_inputs, self._numbers
         changed = changed_keys(before, numbers) if network == self._network else {*before, *numbers}
         first = int(self._network.network_address)
         self._addresses = self._addresses.change(
             {node: ipv4.mapped_host(first + numbers[node]) if node in numbers else None for node in changed}
         )
-        self._addressed = self._network, numbers
+        self._address_inputs = self._network, numbers
         return self._addresses
 
     def routes(self, exits: Collection[NodeKey]) -> tuple[Route, ...]:
         """The IPv4 routes through other members, as IPv4-mapped IPv6 prefixes. `exits` are the exit nodes in use."""
         return (
-            *(Route(ipv4.mapped(network), node) for network, node in sorted(self._gateways.items())),
+            *(Route(ipv4.mapped(network), node) for network, node in sorted(self._subnet_routers.items())),
             *(Route(ipv4.ALL_IPV4, node) for node in exits if node in self._numbers),
         )
 

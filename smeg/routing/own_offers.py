@@ -52,7 +52,7 @@ class UplinkHealth:
 class OwnOffers:
     def __init__(self, mesh: str) -> None:
         self._report = m.AdvertisementsChecked(mesh, frozenset())
-        self._set_up: frozenset[IPv6Network] = frozenset()
+        self._ready_offers: frozenset[IPv6Network] = frozenset()
         """The offers that were set up, perhaps before the start, and have not failed since."""
         self.failures: Withheld = {}
         """The offers that do not work."""
@@ -65,11 +65,11 @@ class OwnOffers:
         """Adopt the offers that this node published before its restart."""
         shared = shares.read_body(own[shares.LABEL].body) if shares.LABEL in own else ()
         published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in shared)))
-        self._set_up |= published - self._report.failed
+        self._ready_offers |= published - self._report.failed
 
     def set_report(self, report: m.AdvertisementsChecked) -> None:
         self._report = report
-        self._set_up = (self._set_up | report.checked) - report.failed
+        self._ready_offers = (self._ready_offers | report.checked) - report.failed
 
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
         """`exit_failure`: why this exit node cannot forward, or "". Returns the offers whose `held_back` changed."""
@@ -81,7 +81,7 @@ class OwnOffers:
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
         impairment = max(health.impairments.values(), default="")
         self.impaired = {DEFAULT: impairment} if impairment and DEFAULT in wanted else {}
-        self._set_up &= wanted
-        unchecked = wanted - report.checked - self._set_up if policy.awaits_host else frozenset()
+        self._ready_offers &= wanted
+        unchecked = wanted - report.checked - self._ready_offers if policy.awaits_host else frozenset()
         before, self.held_back = self.held_back, unchecked.union(self.failures)
         return before ^ self.held_back

@@ -12,7 +12,7 @@ from ipaddress import IPv6Network
 PROBE_INTERVAL = 2.0
 TIMEOUT = 1.5
 """The timeout of a probe. All times are in seconds."""
-LOST_AFTER = 2
+FAILURE_THRESHOLD = 2
 """The number of consecutive failures after which a network counts as down."""
 RECOVERED_AFTER = 10.0
 """How long all probes have to succeed before a network counts as up again. The very first probe counts at once."""
@@ -38,7 +38,7 @@ class HealthCheck:
         else:
             self._failures += 1
             self._good_since = None
-            if before is None or self._failures >= LOST_AFTER:
+            if before is None or self._failures >= FAILURE_THRESHOLD:
                 self.reached = False
         return self.reached is not before
 

@@ -52,7 +52,7 @@ def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
     return NETWORK_LOST.problem(message)
 
 
-def bridged_around(apart: str, bridged: str) -> Problem:
+def bridged_elsewhere(apart: str, bridged: str) -> Problem:
     """The arguments are the names of two of this node's meshes. It does not bridge `apart`."""
     message = f"other nodes bridge {apart} and {bridged}, but this node does not: traffic between them may be lost here"
     return BRIDGED_BY_OTHERS.problem(message)

@@ -31,10 +31,10 @@ from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes
 from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant
 
-AFTER_START = 3.0
+RESTART_DELAY = 3.0
 """Seconds after its start before a node updates the advertisements that it made earlier."""
-AFTER_RETURN = AFTER_START + 1.0
-"""Seconds before all routes of a node that has come back count again. It withdraws outdated ones after `AFTER_START`,
+RECOVERY_DELAY = RESTART_DELAY + 1.0
+"""Seconds before all routes of a node that has come back count again. It withdraws outdated ones after `RESTART_DELAY`,
 and that update takes time to spread."""
 
 
@@ -53,7 +53,7 @@ class ReceivedAdvertisements:
         """The upstream exit nodes of each chained exit node. Empty unless this node is chained, too."""
         self.looping: frozenset[NodeKey] = frozenset()
         """The exit nodes that this node is set to use, but that would lead back to it."""
-        self.named_exit = ""
+        self.configured_exit_id = ""
         """The id of the exit node that the policy names. Empty if it names none, or none was found."""
         self._verified: dict[NodeKey, MemberAdvertisements] = {}
         self._valid: dict[NodeKey, Advertisements] = {}
@@ -64,13 +64,13 @@ class ReceivedAdvertisements:
 
     def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
         self._recovered = {node: at for node, at in self._recovered.items() if node not in pruned and at > now}
-        self._recovered |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._verified}
+        self._recovered |= {node: now + RECOVERY_DELAY for node in self.pruned - pruned if node in self._verified}
         self.pruned = pruned
 
     def resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
-        """Resolve the policy's exit node to an id, store that in `named_exit`, and return the policy with it. Among
-        nodes with the same name, a live one is preferred."""
-        self.named_exit = ""
+        """Resolve the policy's exit node to an id, store that in `configured_exit_id`, and return the policy with it.
+        Among nodes with the same name, a live one is preferred."""
+        self.configured_exit_id = ""
         if not policy.exit:
             return policy
         # An exit node that withholds its route because of a loop still publishes its chain.
@@ -83,8 +83,8 @@ class ReceivedAdvertisements:
             best = min(
                 matches, key=lambda node: (node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node)
             )
-            self.named_exit = node_id(best)
-        return replace(policy, exit=self.named_exit or policy.exit)
+            self.configured_exit_id = node_id(best)
+        return replace(policy, exit=self.configured_exit_id or policy.exit)
 
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""

@@ -45,7 +45,7 @@ class RoutedMesh:
         self._own = own
         self.facts = MeshFacts.without_documents(mesh)
         self.received = ReceivedAdvertisements(mesh, own, verifier)
-        self.lost = UnusableNextHops(mesh)
+        self.unusable = UnusableNextHops(mesh)
         self.faulty_exits = FaultyExits()
         self._dns_fallback: NodeKey | None = None
         self.policy = MeshPolicy()
@@ -72,7 +72,7 @@ class RoutedMesh:
         """The exit nodes that this node uses in turn, while it is an exit node in this mesh."""
         self.refused: set[IPv6Network] = set()
         """The originated prefixes that this node's certificate does not allow."""
-        self._static_client_routes: Routes = {}
+        self._device_routes: Routes = {}
         """Routes to static clients (plain WireGuard devices), through the peers that serve them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
         self._legacy = LegacyDestinations()
@@ -98,7 +98,7 @@ class RoutedMesh:
         member = self.received.members.get(node)
         return member.certified.grant if member is not None else None
 
-    def update_static_clients(self) -> None:
+    def update_device_routes(self) -> None:
         routes: Routes = {
             (prefix := host_prefix(address)): (Route(prefix, via, True),)
             for address, (via, _) in self.facts.devices.items()
@@ -106,8 +106,8 @@ class RoutedMesh:
         }
         addresses = self.facts.device_ipv4
         device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
-        if (routes, device_ipv4) != (self._static_client_routes, self._device_ipv4):
-            self._static_client_routes, self._device_ipv4 = routes, device_ipv4
+        if (routes, device_ipv4) != (self._device_routes, self._device_ipv4):
+            self._device_routes, self._device_ipv4 = routes, device_ipv4
             self._routes_changed = True
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
@@ -183,7 +183,7 @@ class RoutedMesh:
         faults = {**self.offers.impaired, **self.offers.failures}
         self.withheld = {prefix: why for prefix, why in faults.items() if self.may_offer(prefix)}
         self.chain = chain if self.may_offer(DEFAULT) else ExitChain()
-        has_ipv4_changed = self.ipv4.hold_back(self.offers.held_back)
+        has_ipv4_changed = self.ipv4.withhold(self.offers.held_back)
         if has_ipv4_changed or before != (self.withheld, self.chain):
             self.must_publish = True
         return changed & policy.behind
@@ -257,7 +257,7 @@ class RoutedMesh:
         differing = {
             prefix: chosen for prefix, chosen in self._own_routes.items() if self._routes.get(prefix) != chosen
         }
-        routes = _flatten({**self._routes, **self._static_client_routes})
+        routes = _flatten({**self._routes, **self._device_routes})
         ipv4 = self.ipv4.routes(self._ipv4_exits())
         if self._dns_fallback is not None:
             ipv4 += (Route(mapped_host(int(ANY_DNS_SERVER[0])), self._dns_fallback),)
@@ -269,7 +269,7 @@ class RoutedMesh:
             ipv4,
             self.ipv4.address,
             self.ipv4.shares,
-            self.ipv4.beyond(),
+            self.ipv4.remote_subnets(),
             self._forbidden,
             self.ipv4.addresses(),
             self._device_ipv4,

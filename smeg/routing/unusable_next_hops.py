@@ -29,6 +29,6 @@ class UnusableNextHops:
         """Returns whether a member became unusable. Ignores older failures, as a relay or TCP may bypass them."""
         before, self._tunnels = self._tunnels, tunnels
         fell_silent = tunnels.silent.keys() - before.silent.keys()
-        lost = (self._liveness.down & (fell_silent | tunnels.silent_through_relay)) - self._shut_down
-        self._shut_down |= lost
-        return bool(lost)
+        unusable = (self._liveness.down & (fell_silent | tunnels.silent_through_relay)) - self._shut_down
+        self._shut_down |= unusable
+        return bool(unusable)

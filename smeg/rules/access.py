@@ -217,8 +217,8 @@ def _address_finder(
         return not all(any(contains(part, each) for part in host_networks) for each in entity.networks)
 
     outliers = access.where(lambda entity: entity.kind is Kind.DEVICE and is_outlier(entity))
-    foreign_translated = access.where(lambda entity: entity.is_translated) & ~devices
-    members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if foreign_translated else ()
+    foreign_masqueraded = access.where(lambda entity: entity.is_masqueraded) & ~devices
+    members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if foreign_masqueraded else ()
     ipv4_by_member = {
         node: [each for each in member.networks if each.version == 4] for member in members for node in member.via
     }
@@ -232,7 +232,9 @@ def _address_finder(
         """The source addresses of these entities. If all hosts are among them, the mesh's networks replace theirs.
         `with_peers`: a translated device also has the IPv4 address of its peer, as `senders.py` explains."""
         peers = (
-            node for at in indexes(bitmap & foreign_translated if with_peers else 0) for node in access.entities[at].via
+            node
+            for at in indexes(bitmap & foreign_masqueraded if with_peers else 0)
+            for node in access.entities[at].via
         )
         networks: Sources = frozenset(address for node in peers for address in ipv4_by_member.get(node, ()))
         if bitmap & hosts == hosts:

@@ -62,7 +62,7 @@ class Entity(Struct, frozen=True):
     """Whether the mesh routes the real addresses of this IPv4 subnet to another site."""
     is_part: bool = False
     """Whether this is a part of a shared subnet, and only an entity because rules name it."""
-    is_translated: bool = False
+    is_masqueraded: bool = False
     """Whether the peer of this device masquerades its IPv4 packets."""
     has_default_route: bool = False
     """Whether the WireGuard config of this device sends its internet traffic into the mesh."""
@@ -83,7 +83,7 @@ class Entity(Struct, frozen=True):
 INTERNET_ENTITY = Entity(Kind.INTERNET, "internet", "internet")
 
 
-def naming_of_hosts(entities: Iterable[Entity], absent: Iterable[str] = ()) -> NameResolver[Entity | None]:
+def host_name_resolver(entities: Iterable[Entity], absent: Iterable[str] = ()) -> NameResolver[Entity | None]:
     """Indexes the members and devices by name and id. `absent` are ids of other nodes, which resolve to None."""
     hosts: list[Candidate[Entity | None]] = [
         Candidate(each, each.id if each.kind is Kind.MEMBER else "", (each.name, each.alias))
@@ -160,7 +160,7 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
             frozenset((peer,)),
             f"{client.name}.{members[first].record.name}",
             tags_of_device(first, client, facts.settings.merged_states),
-            is_translated=client.details is None,
+            is_masqueraded=client.details is None,
             has_default_route=client.details is not None and client.details.exit,
             standby=backup_peer_of(client, members) if peer == first else first,
         )

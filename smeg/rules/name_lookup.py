@@ -11,7 +11,7 @@ from difflib import get_close_matches
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.rules.access import Names
-from smeg.rules.entities import ID_LENGTH, Entity, Kind, as_network, naming_of_hosts
+from smeg.rules.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, Rules
 
 MAX_GUESSES = 20
@@ -34,7 +34,7 @@ class NameLookup:
         self._rules = rules
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
         signed_by_id = (each for name, ids in present.items() for each in ids if each.startswith(name[:ID_LENGTH]))
-        self._naming = naming_of_hosts(self._hosts, (*former, *signed_by_id))
+        self._naming = host_name_resolver(self._hosts, (*former, *signed_by_id))
         for group in rules.groups.keys() & self._naming.names():
             message = f"groups.{group}: is also the name of a member; in these rules it means the group"
             self.warnings.append((rules.group_lines[group], message))

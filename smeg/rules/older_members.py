@@ -36,7 +36,7 @@ def wrongly_allowed(access: Access, older: Set[NodeKey]) -> dict[NodeKey, Sequen
             found[node] |= wrong
     members = {min(each.via): at for at, each in enumerate(access.entities) if each.kind is Kind.MEMBER}
     for at, device in enumerate(access.entities):
-        if device.is_translated and (peer := min(device.via)) in older:
+        if device.is_masqueraded and (peer := min(device.via)) in older:
             # The peer masquerades such a device, so only it can filter their packets by destination.
             for sender, other in ((at, members[peer]), (members[peer], at)):
                 own, others = _granted_to(access, sender), _granted_to(access, other)

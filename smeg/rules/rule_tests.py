@@ -10,7 +10,7 @@ from smeg.rules.access import Access
 from smeg.rules.entities import Kind
 from smeg.rules.parser import ALL, PREFIXES, Rules, Test
 from smeg.rules.services import EVERYTHING, listed
-from smeg.rules.verdicts import Evaluator, is_same_place
+from smeg.rules.verdicts import Evaluator, is_same_location
 
 
 class Finding(Struct, frozen=True):
@@ -45,7 +45,7 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
     warned = False
     for source, destination, verdict in evaluator.pairs(sources, destinations, test.services, allowed=not test.reach):
         source_entity, target = source.entity, destination.entity
-        if names_a_set and is_same_place(source_entity, target):
+        if names_a_set and is_same_location(source_entity, target):
             continue
         shown = destination.address if target.kind is Kind.INTERNET and destination.address else target.name
         pair = f"tests: {source_entity.name} to {shown}, {services_text}"

@@ -21,7 +21,7 @@ from smeg.rules.services import EVERYTHING, Service
 class Senders(Struct, frozen=True):
     """In these targets the roles are swapped: `networks` has the sender, and the other fields have destinations."""
 
-    phones: tuple[Target, ...] = ()
+    devices: tuple[Target, ...] = ()
     """One target for each device of this node."""
     own: Target | None = None
     """None if this node serves no device."""

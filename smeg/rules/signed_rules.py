@@ -34,7 +34,7 @@ from smeg.rules.rule_tests import run_tests
 from smeg.untrusted_json import parse_json
 
 _MAX_UNPACKED_BYTES = 8 * MAX_TEXT
-_RESERVE = 256
+_HEADROOM = 256
 """Characters of a text, and bytes of a value, that stay free for the version comment and for `until`."""
 
 
@@ -130,11 +130,11 @@ def check_proposal(
     text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules, former: Iterable[str] = ()
 ) -> CheckedRules:
     """Run `check` on a user's text, and enforce the size limits. Raises `LocalError`."""
-    if len(text) > (longest := MAX_TEXT - _RESERVE):
+    if len(text) > (longest := MAX_TEXT - _HEADROOM):
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
     checked = check(text, entities, meshes, present, former)
     if not checked.mistakes:
-        pack(checked.signed, MAX_VALUE_BYTES - _RESERVE)
+        pack(checked.signed, MAX_VALUE_BYTES - _HEADROOM)
     return checked
 
 

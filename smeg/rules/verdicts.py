@@ -232,7 +232,7 @@ class Evaluator:
         return {key for entity in self._entities if entity.is_shadowed for key in entity.via}
 
 
-def is_same_place(one: Entity, other: Entity) -> bool:
+def is_same_location(one: Entity, other: Entity) -> bool:
     """Whether packets between two entities never enter a tunnel, because one is the other or a part of it."""
     if not one.via or (one.kind, one.via, one.site) != (other.kind, other.via, other.site):
         return False
@@ -242,7 +242,7 @@ def is_same_place(one: Entity, other: Entity) -> bool:
 
 def _exemption(source: Entity, destination: Entity) -> str:
     """Why the packets are allowed regardless of the rules. Empty if they are not."""
-    if is_same_place(source, destination):
+    if is_same_location(source, destination):
         return "it is the same network" if source.kind is Kind.NETWORK else "a machine always reaches itself"
     if source.kind is Kind.MEMBER and source.via & destination.via:
         if destination.kind is Kind.DEVICE:

@@ -12,7 +12,7 @@ from smeg.model.settings.rules_value import summary
 HINT = "see the current rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
 
 
-def objection_to_base(state: MergedState, version: int | None) -> str | None:
+def base_version_conflict(state: MergedState, version: int | None) -> str | None:
     """Why no admin can apply rules that are based on this version. None if some admin can."""
     if version is None:
         return None
@@ -28,7 +28,7 @@ def objection_to_base(state: MergedState, version: int | None) -> str | None:
 def check_base(state: MergedState, version: int | None, own: Collection[bytes]) -> None:
     """Raise `LocalError` if the rules would overwrite a change that their author may not have seen. `own` are the
     hashes of this admin's certificates. A text without a version may replace only this admin's own rules."""
-    if (objection := objection_to_base(state, version)) is not None:
+    if (objection := base_version_conflict(state, version)) is not None:
         raise LocalError("rules-changed", objection, HINT)
     winner = state.winner
     if winner is None:

@@ -13,7 +13,7 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.load_balancing import rendezvous, shards
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.routing.probing import LOST_AFTER, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT
+from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON
 from tests.daemons.two_uplinks import EXITS, MESH, NEAR, SHARD_BITS, SITES, TwoUplinks
 from tests.helpers.nodes import make_world, wait_for, wait_for_value, wait_until_all_alive
@@ -95,7 +95,7 @@ def test_an_exit_without_its_uplink_withdraws_the_default_route_and_offers_it_ag
     (left,) = (name for name in EXITS if name != lost)
 
     network.cut(lost)
-    within = LOST_AFTER * PROBE_INTERVAL + TIMEOUT + SOON
+    within = FAILURE_THRESHOLD * PROBE_INTERVAL + TIMEOUT + SOON
     wait_for_value("the exits", lambda: advertising(network), {left}, within)
     wait_for("the other exit is taken", lambda: set(network.exits().values()) == {left}, SOON)
     wait_for("all sites are reached", network.reaches_all, SOON)

@@ -71,7 +71,7 @@ def test_the_control_group_can_offer_tokens_at_the_same_port() -> None:
 def test_a_joiner_behind_the_same_router_uses_the_inner_address() -> None:
     port, closed = free_port(), free_port()
     code = Code(*offer_token("the token", SECONDS, port), Endpoint("127.0.0.1", closed), Endpoint("127.0.0.2", port))
-    assert fetch_token(code) == ("the token", code.inner)
+    assert fetch_token(code) == ("the token", code.lan)
 
 
 def test_outside_the_network_of_the_inner_address_the_error_names_the_outer_address() -> None:

@@ -17,7 +17,7 @@ from smeg.documents.removes import seal_evict
 from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
-from smeg.local.contact_attempts import LONGEST_JOIN, ContactAttempts
+from smeg.local.contact_attempts import MAX_JOIN_SECONDS, ContactAttempts
 from smeg.local.core import Mesh
 from smeg.local.joining import SERIAL_STEPS, JoinHandshake, JoinKeys
 from smeg.local.startup import Keys, Origin
@@ -116,7 +116,7 @@ def test_on_a_slow_line_a_contact_has_time_for_the_handshake_and_the_answer(seco
     ]
     assert asked.problem is None
     assert len(questions) < 10, "a question that waits for a connection is not asked again and again"
-    for second in range(round(LONGEST_JOIN) + 1):
+    for second in range(round(MAX_JOIN_SECONDS) + 1):
         asked.poll(Schedule(float(second)))
     assert problem_of(asked).code == "no-answer"
 
@@ -180,7 +180,7 @@ def test_a_contact_is_only_called_busy_if_its_connection_works_and_it_never_answ
         asked.receive(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, afterwards), 0.5)
     elif afterwards is not None:
         asked.link_changed(afterwards, 0.5)
-    for second in range(1, round(LONGEST_JOIN)):
+    for second in range(1, round(MAX_JOIN_SECONDS)):
         asked.poll(Schedule(float(second)))
     assert problem_of(asked).message == f"no member of home answered: 192.0.2.1:51800 ({reason})"
     assert hint in problem_of(asked).hint

@@ -15,13 +15,13 @@ from smeg.documents.annexes import MAX_ANNEXES, Annex, read_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import read
 from smeg.local import annexes as own_annexes
-from smeg.local.annexes import AFTER_CONFLICT, MAX_TOMBSTONES, MAX_WITH_BODY, MIN_INTERVAL, AnnexWriter, OwnAnnexes
+from smeg.local.annexes import CONFLICT_DELAY, MAX_LIVE_ANNEXES, MAX_TOMBSTONES, MIN_INTERVAL, AnnexWriter, OwnAnnexes
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.replica import Replica
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.replacing import replace
-from smeg.routing.received_advertisements import AFTER_START
+from smeg.routing.received_advertisements import RESTART_DELAY
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, record_of
 from tests.helpers.mesh_facts import facts_changed
 
@@ -146,12 +146,12 @@ def test_many_withdrawals_raise_the_floor_and_leave_only_the_annexes_with_a_body
 def test_all_annexes_may_change_at_once() -> None:
     author = Author()
     for generation in range(2):
-        wanted = {f"{generation}/{number}": b"body" for number in range(MAX_WITH_BODY)}
+        wanted = {f"{generation}/{number}": b"body" for number in range(MAX_LIVE_ANNEXES)}
         author.want(wanted)
         assert author.bodies == wanted
         assert len(author.elsewhere.sorted_annexes(NODE.key)) <= MAX_ANNEXES
     author.write_record()
-    assert len(author.elsewhere.sorted_annexes(NODE.key)) == MAX_WITH_BODY
+    assert len(author.elsewhere.sorted_annexes(NODE.key)) == MAX_LIVE_ANNEXES
 
 
 def test_an_oversized_annex_is_reported_and_withdrawn_and_the_rest_is_published() -> None:
@@ -204,8 +204,8 @@ def test_nothing_is_published_before_it_is_known_what_to_offer() -> None:
 def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> None:
     made, record = advertisements(OLD)
     made.set_advertisements(ADVERTISED)
-    assert made.next_revision_at() == AFTER_START
-    assert labels(made.sign_if_changed(AFTER_START)) == {OLD.label: False, f"offer:{PREFIX}": True}
+    assert made.next_revision_at() == RESTART_DELAY
+    assert labels(made.sign_if_changed(RESTART_DELAY)) == {OLD.label: False, f"offer:{PREFIX}": True}
     assert record.counter == OLD.counter + 2
     assert made.next_revision_at() is None
 
@@ -241,7 +241,7 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
     if not early:
         made.sign_if_changed(0.0)
     made.merge_replica(replica_with(OLD), 1.0)
-    assert made.next_revision_at() == (AFTER_START if early else 1.0 + AFTER_CONFLICT)
+    assert made.next_revision_at() == (RESTART_DELAY if early else 1.0 + CONFLICT_DELAY)
     withdrawn = labels(made.sign_if_changed(10.0))
     assert withdrawn[OLD.label] is False
     assert record.counter > OLD.counter
@@ -261,7 +261,7 @@ def test_an_annex_that_cannot_be_published_is_reported() -> None:
 
 def test_more_than_there_is_room_for_is_reported_and_the_rest_is_published() -> None:
     made, _ = advertisements()
-    behind = list(IPv6Network("2001:db8::/32").subnets(new_prefix=43))[: MAX_WITH_BODY + 5]
+    behind = list(IPv6Network("2001:db8::/32").subnets(new_prefix=43))[: MAX_LIVE_ANNEXES + 5]
     paths = (AdvertisedRoute((Hop("", NODE.key, 0, 3),)),)
     for turn in (0, 1):
         made.set_advertisements(
@@ -269,7 +269,7 @@ def test_more_than_there_is_room_for_is_reported_and_the_rest_is_published() -> 
         )
         published = labels(made.sign_if_changed(float(turn)))
         assert problem_codes(made) == ["too-many-offers"]
-        assert turn or 0 < len(published) <= MAX_WITH_BODY
+        assert turn or 0 < len(published) <= MAX_LIVE_ANNEXES
     made.set_advertisements(ADVERTISED)
     made.sign_if_changed(2.0)
     assert problem_codes(made) == []

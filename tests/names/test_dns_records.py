@@ -70,7 +70,7 @@ def test_an_outside_name_counts_only_in_a_domain_that_is_accepted_for_its_mesh()
     zone = zone_with(*(DnsRecord(f"{name}.", NAS) for name in names))
     zone.update(m.DomainsAccepted({"example.org": HOME.id, "work.example.org": WORK}))
     assert [meaning(zone, name) for name in names] == [MOVED, *["not ours"] * 4]
-    assert list(zone.long_entries()) == [("wiki.example.org", (MOVED,))]
+    assert list(zone.fqdn_entries()) == [("wiki.example.org", (MOVED,))]
 
 
 def test_an_accepted_domain_never_hides_the_zone_of_a_mesh() -> None:

@@ -19,7 +19,7 @@ def started() -> ResolverChecks:
 
 def look_up(checks: ResolverChecks, result: CheckResult) -> float:
     """Give the next lookup this result, and return its time."""
-    at, domain = checks.upcoming()
+    at, domain = checks.next_lookup()
     checks.record(domain, result, at)
     return at
 
@@ -29,19 +29,19 @@ def test_a_domain_that_was_found_is_checked_again_only_after_a_change() -> None:
     look_up(checks, CheckResult.FOUND)
     checks.set_domains([HOME], 10.0)
     checks.note_query(f"web.{HOME}")
-    assert (checks.upcoming(), checks.results) == (None, {HOME: CheckResult.FOUND})
+    assert (checks.next_lookup(), checks.results) == (None, {HOME: CheckResult.FOUND})
     checks.set_domains([HOME, "office.lan"], 20.0)
-    assert checks.upcoming() == (20.0, "office.lan")
+    assert checks.next_lookup() == (20.0, "office.lan")
     look_up(checks, CheckResult.FOUND)
     checks.set_domains([HOME], 30.0)
     checks.restart(30.0)
-    assert (checks.upcoming(), checks.results) == ((30.0, HOME), {HOME: CheckResult.FOUND})
+    assert (checks.next_lookup(), checks.results) == ((30.0, HOME), {HOME: CheckResult.FOUND})
 
 
 @pytest.mark.parametrize(("result", "seconds"), [(CheckResult.NOT_ASKED, 4), (CheckResult.NO_ANSWER, 20)])
 def test_a_failure_counts_only_after_it_has_lasted(result: CheckResult, seconds: int) -> None:
     checks = started()
-    while checks.upcoming()[0] < seconds:
+    while checks.next_lookup()[0] < seconds:
         look_up(checks, result)
         assert checks.results == {}
     assert (look_up(checks, result), checks.results) == (seconds, {HOME: result})
@@ -70,7 +70,7 @@ def test_a_query_that_arrives_brings_the_next_lookup_forward() -> None:
     checks = started()
     last = max(look_up(checks, CheckResult.NOT_ASKED) for _ in range(8))
     checks.note_query("web.other.smeg")
-    assert checks.upcoming()[0] > last + 3600
+    assert checks.next_lookup()[0] > last + 3600
     checks.note_query(f"web.{HOME}")
     assert look_up(checks, CheckResult.FOUND) == last + 4
     assert checks.results == {HOME: CheckResult.FOUND}
@@ -101,4 +101,4 @@ def test_a_domain_without_room_for_a_further_label_is_not_checked(length: int, i
     """The lookup of a name with more than 253 characters would fail on every host."""
     checks = ResolverChecks()
     checks.set_domains([("a" * 49 + ".") * 4 + "b" * (length - 200)], 0.0)
-    assert (checks.upcoming() is not None) is is_checked
+    assert (checks.next_lookup() is not None) is is_checked

@@ -25,8 +25,8 @@ FREE, KNOWN, UNCLEAR = Lookup.FREE, Lookup.KNOWN, Lookup.UNCLEAR
 def outcome(meanings: ShortNameOwners, lookup: Lookup | None, *names: MemberName, now: float = 0.0):
     """The long name to which `web` leads, and who has it according to the clashes."""
     decision = meanings.decide(names, {} if lookup is None else {"web": lookup}, now)
-    given = decision.given.get("web")
-    return given and given.long, [clash.owner for clash in decision.clashes]
+    assigned = decision.assigned.get("web")
+    return assigned and assigned.long, [clash.owner for clash in decision.clashes]
 
 
 @pytest.mark.parametrize(

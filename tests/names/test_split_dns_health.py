@@ -8,7 +8,7 @@ import pytest
 from smeg import messages as m
 from smeg.model.settings.dns_records import DnsRecord, DnsServer, SplitDnsOptions
 from smeg.names.query_routing import ThisHost, route_query
-from smeg.names.split_dns_health import WATCH_SECONDS, SplitDnsHealth
+from smeg.names.split_dns_health import MONITOR_SECONDS, SplitDnsHealth
 from smeg.schedule import Schedule
 from tests.names.named_meshes import HOME
 from tests.names.office import GATE, WEB, snapshots, zone_with
@@ -30,7 +30,7 @@ class Watched:
         for _ in range(seconds):
             for suspect in self.silence.take_due_probes(Schedule(self.now)):
                 self.tests += 1
-                self.silence.tested(suspect, is_silent)
+                self.silence.record_probe(suspect, is_silent)
             self.now += 1
         return [each.message for each in self.silence.problems()]
 
@@ -47,7 +47,7 @@ def test_one_unanswered_query_costs_one_test_if_the_server_works() -> None:
 
 def test_the_tests_and_the_note_end_when_nobody_uses_the_domain() -> None:
     watched = Watched()
-    assert watched.notes_after(int(WATCH_SECONDS) + 1) == []
+    assert watched.notes_after(int(MONITOR_SECONDS) + 1) == []
     tests = watched.tests
     assert (watched.notes_after(60), watched.tests) == ([], tests)
 

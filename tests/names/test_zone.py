@@ -139,10 +139,10 @@ def test_services_are_where_their_nodes_are_and_the_mesh_lists_those_of_the_livi
     for name, protocol in (("http", "tcp"), ("http", "udp"), ("ssh", "tcp")):
         found = zone.find(labels(f"_{name}._{protocol}.home.smeg"))
         assert found is not None
-        offering = having((name, protocol))
-        offering = [one for one in offering if one.key not in dead] or offering
-        assert found.exists == bool(offering)
-        assert sorted(found.additional.values()) == sorted(one.address for one in offering)
+        providers_of = having((name, protocol))
+        providers_of = [one for one in providers_of if one.key not in dead] or providers_of
+        assert found.exists == bool(providers_of)
+        assert sorted(found.additional.values()) == sorted(one.address for one in providers_of)
         for server in found.records.get("SRV", ()):
             assert isinstance(server, ServiceLocation)
             assert addresses(zone, ".".join(server.target)) == [found.additional[server.target]]

@@ -24,7 +24,7 @@ from smeg.model.routes.advertised_routes import Advertisement
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import annex_bodies
-from smeg.routing.core import GRACE, RoutingTable
+from smeg.routing.core import STARTUP_GRACE, RoutingTable
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
 from tests.helpers.mesh_facts import facts_changed
@@ -119,7 +119,7 @@ class Meshes:
                 return
         raise AssertionError("it never comes to rest")
 
-    def wait(self, seconds: float = GRACE) -> None:
+    def wait(self, seconds: float = STARTUP_GRACE) -> None:
         self.now += seconds
         self.settle()
 

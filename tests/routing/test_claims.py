@@ -17,7 +17,7 @@ from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from smeg.routing.claims import YIELD_TIMEOUT
 from smeg.routing.core import RoutingTable
-from smeg.routing.mesh_ipv4 import REPORTED_FOR
+from smeg.routing.mesh_ipv4 import LOSS_REPORT_SECONDS
 from tests.helpers.builders import WALL, grant
 from tests.helpers.mesh_facts import facts_changed, facts_of
 from tests.routing.routed_meshes import Daemon, Meshes
@@ -101,7 +101,7 @@ def test_the_later_member_takes_another_number(world: Rivals, earlier_is_lower: 
     assert world.numbers() == {earlier.key: 7, later.key: 8}
     assert (earlier.problems[world.id], later.problems[world.id]) == ([], ["ipv4-changed"])
     assert not world.is_contested()
-    world.wait(REPORTED_FOR)
+    world.wait(LOSS_REPORT_SECONDS)
     assert later.problems[world.id] == []
 
 

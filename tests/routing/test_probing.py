@@ -13,7 +13,7 @@ from smeg.config.values import PublicEndpoint
 from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.routing.probing import LOST_AFTER, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT, HealthCheck
+from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT, HealthCheck
 from tests.helpers.builders import QUICK
 from tests.helpers.nodes import wait_for
 from tests.routing.routed_meshes import Meshes
@@ -30,7 +30,7 @@ def test_the_verdict_follows_from_the_last_attempts_alone(outcomes: list[bool]) 
         assert changed == (probing.reached is not verdict)
         verdict = probing.reached
         last = outcomes[: number + 1]
-        if number == 0 or not any(last[-LOST_AFTER:]):
+        if number == 0 or not any(last[-FAILURE_THRESHOLD:]):
             assert verdict is outcome
         good = int(RECOVERED_AFTER / PROBE_INTERVAL) + 1
         if len(last) >= good and all(last[-good:]):

@@ -14,7 +14,7 @@ from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import WITHDRAWN_WITHIN
 from smeg.routing.path_vector import HOLD_DOWN
-from smeg.routing.received_advertisements import AFTER_RETURN, AFTER_START
+from smeg.routing.received_advertisements import RECOVERY_DELAY, RESTART_DELAY
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
 from tests.helpers.mesh_facts import facts_changed
 from tests.routing.routed_meshes import BRIDGE, Meshes, chain
@@ -143,7 +143,7 @@ def test_when_a_bridge_dies_what_lies_behind_it_is_not_reached_until_it_is_back(
     assert world.daemons["one"].vias(world["a"]).keys() == {overlay_prefix(world["b"].id)}
     world.daemons["bc"].alive = True
     world.settle()
-    world.wait(AFTER_RETURN)
+    world.wait(RECOVERY_DELAY)
     assert len(world.daemons["one"].vias(world["a"])) == 3
 
 
@@ -158,10 +158,10 @@ def test_old_advertisements_of_a_returned_bridge_count_once_it_had_time_to_withd
     back_at = world.now
     # The bridge's own mesh counts at once.
     assert one.vias(world["a"]).keys() == {overlay_prefix(world["b"].id)}
-    world.wait(AFTER_START)
+    world.wait(RESTART_DELAY)
     assert one.vias(world["a"]).keys() == {overlay_prefix(world["b"].id)}
-    assert one.table.next_deadline() == pytest.approx(back_at + AFTER_RETURN, abs=2 * ROUTES_INTERVAL)
-    world.wait(AFTER_RETURN - AFTER_START)
+    assert one.table.next_deadline() == pytest.approx(back_at + RECOVERY_DELAY, abs=2 * ROUTES_INTERVAL)
+    world.wait(RECOVERY_DELAY - RESTART_DELAY)
     assert len(one.vias(world["a"])) == 3
 
 

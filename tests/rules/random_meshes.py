@@ -45,7 +45,7 @@ def random_mesh(random: Random) -> list[Entity]:
         addresses = ip_network(f"fd53::a{number}"), ip_network(f"10.78.0.{number}")
         phone = Entity(Kind.DEVICE, f"key{number}", f"phone{number}", addresses, frozenset([key(random.choice(names))]))
         tags = frozenset(random.sample(["red", "blue"], random.randint(0, 1)))
-        found.append(replace(phone, tags=tags, is_translated=random.random() < 0.5))
+        found.append(replace(phone, tags=tags, is_masqueraded=random.random() < 0.5))
     shares = [
         ("east", "192.168.1.0/24", "10.77.129.0/24"),
         ("west", "192.168.1.0/24", "10.77.130.0/24"),
@@ -117,7 +117,7 @@ def is_packet(one: Machine, other: Machine, entities: Sequence[Entity]) -> bool:
     ):
         return False
     is_local = source is not None and source.kind is not Kind.NETWORK and source.via == to.via
-    if to.is_translated and other.address.version == 4:
+    if to.is_masqueraded and other.address.version == 4:
         return is_local
     return to.kind is not Kind.INTERNET or source is None or (source.kind is not Kind.DEVICE and not is_local)
 
@@ -142,7 +142,7 @@ class Kernels:
             if isinstance(address, IPv4Network) and node not in source.via:
                 if not self._lets_out(min(source.via), address, other.address, service):
                     return False
-                if source.kind is Kind.MEMBER or source.is_translated:
+                if source.kind is Kind.MEMBER or source.is_masqueraded:
                     address = self._ipv4[min(source.via)]
         own = self._targets[node]
         first = next((each for each in own if any(contains(net, other.address) for net in each.networks)), own[-1])
@@ -153,4 +153,4 @@ class Kernels:
         found = self._senders[node]
         if found.own is None or not any(contains(each, to) for each in found.filtered):
             return True
-        return next(each for each in (*found.phones, found.own) if source in each.networks).allows(to, service)
+        return next(each for each in (*found.devices, found.own) if source in each.networks).allows(to, service)

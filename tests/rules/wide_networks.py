@@ -23,7 +23,7 @@ def subnet(site: str, router: str, *texts: str) -> Entity:
 PHONE = Entity(Kind.DEVICE, "key", "phone", (ip_network("fd53::a"), ip_network("10.78.0.1")), frozenset([key("bo")]))
 ENTITIES = (
     *(host(name, number) for number, name in enumerate(("ada", "bo", "cy", "web"), 1)),
-    replace(PHONE, is_translated=True),
+    replace(PHONE, is_masqueraded=True),
     subnet("office", "bo", "10.0.0.0/8"),
     subnet("home", "cy", "192.168.1.0/24", "10.77.129.0/24"),
     subnet("lab", "cy", "10.5.0.0/16", "10.200.0.0/16"),

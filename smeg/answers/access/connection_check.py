@@ -11,7 +11,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.membership.name_resolution import ambiguous, suggestion
-from smeg.rules.entities import Entity, Kind, as_network, naming_of_hosts
+from smeg.rules.entities import Entity, Kind, as_network, host_name_resolver
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
 from smeg.rules.services import EVERYTHING, listed, read_service
@@ -109,7 +109,7 @@ class ConnectionCheck:
             message = f"{name} is neither in {self._mesh} nor shared there"
             hint = "for another mesh, ask on one of its members: its own rules decide"
             raise LocalError("unknown-node", message, hint)
-        near = suggestion(name, naming_of_hosts(self._access.entities).names())
+        near = suggestion(name, host_name_resolver(self._access.entities).names())
         hint = f"{near}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
         raise LocalError("unknown-node", f"no member of {self._mesh} is called {name!r}", hint)
 
@@ -143,7 +143,7 @@ class ConnectionCheck:
 
 def find_hosts(entities: Iterable[Entity], text: str) -> list[Entity]:
     """The members and devices that a name or id may refer to."""
-    return [each for each in naming_of_hosts(entities).meanings(_canonical(text)) if each is not None]
+    return [each for each in host_name_resolver(entities).meanings(_canonical(text)) if each is not None]
 
 
 def _canonical(text: str) -> str:

@@ -27,7 +27,7 @@ from smeg.rules.older_members import FIXED_IN, wrongly_allowed
 from smeg.rules.parser import read
 from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
-from smeg.rules.version_check import objection_to_base
+from smeg.rules.version_check import base_version_conflict
 
 _FORGEABLE = {
     Kind.DEVICE: "a device's peer can spoof its address",
@@ -142,7 +142,7 @@ class RulesReport:
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
         changes = [] if checked.mistakes else differences(enforced, signed, self._entities)
         allows = signed.rules is not None and bool(signed.rules.allow)
-        outdated = None if checked.mistakes else objection_to_base(self._merged_state, read(text).rules.version)
+        outdated = None if checked.mistakes else base_version_conflict(self._merged_state, read(text).rules.version)
         own = None if checked.mistakes else self._view.own
         return {
             "outdated": outdated,

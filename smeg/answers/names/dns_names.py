@@ -43,7 +43,7 @@ def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameSe
         view.name_index.set_members(view.table)
         view.name_index.set_pruned(view.pruned)
         view.name_index.devices.replace_all(view.facts.devices)
-        view.name_index.given = view.facts.settings.dns_records.labels
+        view.name_index.dns_records = view.facts.settings.dns_records.labels
     return DnsNames(resolved)
 
 

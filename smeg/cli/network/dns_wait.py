@@ -21,7 +21,7 @@ from smeg.edges.dns.host_resolver import HOSTS_FILE
 from smeg.edges.dns.resolved import is_system_resolver
 from smeg.edges.underlay.addresses import resolve
 from smeg.errors import LocalError, SmegError
-from smeg.names.zone_meshes import SHORT
+from smeg.names.zone_meshes import SHORT_LABEL
 from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND, RESOLVED_FALLBACK
 from smeg.replacing import replace
 from smeg.steps.configuring import load_config
@@ -119,7 +119,7 @@ def await_record_checks(settings: DaemonClient, mesh: str) -> NameList:
 def _missing(config: Config, fqdns: Collection[str], short: Collection[str]) -> tuple[set[str], set[str]]:
     """The FQDNs and the short names that smeg-node does not provide yet, by DNS or in the hosts file."""
     if not config.hosts_file:
-        missing_short = {name for name in short if not _resolves(f"{name}.{SHORT}.{config.dns_zone}")}
+        missing_short = {name for name in short if not _resolves(f"{name}.{SHORT_LABEL}.{config.dns_zone}")}
         return {name for name in fqdns if not _resolves(name)}, missing_short
     words: set[str] = set()
     with suppress(FileNotFoundError), open(config.hosts_file, errors="replace") as file:

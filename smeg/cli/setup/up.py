@@ -256,7 +256,7 @@ def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
         code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
     except LocalError as error:
         return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
-    closed = commands_to_open_ports(settings.ask, (code.inner or code.endpoint).port)
+    closed = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
     return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
 
 

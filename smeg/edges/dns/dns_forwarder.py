@@ -146,7 +146,7 @@ class DnsForwarder:
         self, route: ToSplitDns, servers: Sequence[DnsServer], raw: bytes, tcp: bool, done: OnAnswer, now: float
     ) -> None:
         ordered = self._by_preference([address for each in servers for address in _addresses(route, each)], now)
-        on_link = [address for each in servers if route.mesh.is_here(each.host) for address in _addresses(route, each)]
+        on_link = [address for each in servers if route.mesh.is_local(each.host) for address in _addresses(route, each)]
         interface = route.mesh.interface
         # The fwmark keeps the query from being diverted to an exit node.
         self._begin(_Lookup(route.query, raw, tcp, done, ordered, now, interface, DIRECT_MARK, on_link=on_link))
@@ -155,7 +155,7 @@ class DnsForwarder:
         test = suspect.test()
 
         def record(response: bytes | None) -> None:
-            self.split_dns_health.tested(suspect, response is None and self._is_silent(test, suspect.server))
+            self.split_dns_health.record_probe(suspect, response is None and self._is_silent(test, suspect.server))
 
         self._ask_split_dns_servers(test, [suspect.server], test.query.to_wire(), tcp=False, done=record, now=now)
 

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
-from smeg.names.hosts_file import HostEntry, LongEntry, MeshZones, Written, own_lines, short_names_in, with_names
+from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, WrittenLines, own_lines, short_names_in, with_names
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 
 _MAX_BYTES = 64 * 1024 * 1024
@@ -32,7 +32,7 @@ class _Inputs(NamedTuple):
     names: list[HostEntry]
     resolvable: frozenset[str]
     hostname: str
-    long_names: list[LongEntry]
+    long_names: list[FqdnEntry]
 
 
 class HostsFile:
@@ -44,7 +44,7 @@ class HostsFile:
         self._busy_since: float | None = None
         self._last_write: tuple[_Inputs, tuple[int, ...]] | None = None
         """The inputs of the last write and the file's fingerprint after it, for skipping redundant writes."""
-        self._own_lines: Written = frozenset()
+        self._own_lines: WrittenLines = frozenset()
         self.short_names: frozenset[str] = frozenset()
         """The members' single-label names in the file after the last write."""
 
@@ -62,7 +62,7 @@ class HostsFile:
         resolvable: Iterable[str] = (),
         now: float = 0.0,
         force: bool = False,
-        long_names: Iterable[LongEntry] = (),
+        long_names: Iterable[FqdnEntry] = (),
     ) -> bool:
         """Replace the members' entries with `names` and `long_names` (FQDNs without a single-label alias).
 
@@ -104,7 +104,7 @@ class HostsFile:
 class _HostsFileInHelper(HostsFile):
     def write(
         self, names: Iterable[HostEntry], meshes: MeshZones, resolvable: Iterable[str] = (), now: float = 0.0,
-        force: bool = False, long_names: Iterable[LongEntry] = (),
+        force: bool = False, long_names: Iterable[FqdnEntry] = (),
     ) -> bool:  # fmt: skip
         packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
         zones = {str(network): zones for network, zones in meshes.items()}

@@ -19,7 +19,7 @@ from msgspec import Struct, field
 
 from smeg.edges.dns.host_resolver import addresses_of
 from smeg.names.short_names import Lookup
-from smeg.names.zone_meshes import SHORT
+from smeg.names.zone_meshes import SHORT_LABEL
 
 CACHE_TIME = 300.0
 """The TTL of a result, in seconds. It grows with the number of names, to at most one lookup per second on average."""
@@ -135,7 +135,7 @@ def search_domains(resolv_conf: str) -> tuple[str, ...]:
     for line in resolv_conf.splitlines():
         word, *domains = line.split() or [""]
         found = domains if word in ("search", "domain") else found
-    return tuple(domain.rstrip(".") for domain in found if domain.strip(".") and not domain.startswith(SHORT))
+    return tuple(domain.rstrip(".") for domain in found if domain.strip(".") and not domain.startswith(SHORT_LABEL))
 
 
 def _look_up(label: str, domains: tuple[str, ...], meshes: tuple[Network, ...]) -> Lookup:

@@ -17,20 +17,20 @@ from smeg.ports import in_words, inviter_ports
 
 _TIMEOUT = 10.0
 _FIRST_ROUND_TIMEOUT = 3.0
-"""The connect timeout for each address of a code that has both a public and a LAN (`inner`) address. If both fail, the
+"""The connect timeout for each address of a code that has both a public and a LAN (`lan`) address. If both fail, the
 likelier one is retried with `_TIMEOUT`, and its error is reported."""
 _NEW_CODE_HINT = "run `smeg-cli invite --code` on that machine for a new code"
 
 
 def fetch_token(code: Code) -> tuple[str, Endpoint]:
     """Returns the token and the endpoint that provided it. Raises `LocalError`."""
-    if code.inner is not None:
+    if code.lan is not None:
         # If both machines are behind the same NAT, its public address may not work (no hairpinning).
         for endpoint in code.dial_endpoints:
             with suppress(OSError):
                 return _fetch_from(code, endpoint, connect(endpoint, _FIRST_ROUND_TIMEOUT)), endpoint
-    is_in_same_network = code.inner is not None and read_local_networks().is_on_link(code.inner.host)
-    likeliest = code.inner if code.inner is not None and is_in_same_network else code.endpoint
+    is_in_same_network = code.lan is not None and read_local_networks().is_on_link(code.lan.host)
+    likeliest = code.lan if code.lan is not None and is_in_same_network else code.endpoint
     return _fetch_from(code, likeliest, _connect_or_explain(likeliest)), likeliest
 
 

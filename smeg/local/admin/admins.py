@@ -34,7 +34,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
 from smeg.errors import LocalError
-from smeg.local.admin.retained_documents import MAX_STILL_VALID, documents_in_use
+from smeg.local.admin.retained_documents import MAX_RETAINED, documents_in_use
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
@@ -154,7 +154,7 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
-    retained = frozenset(in_use[:MAX_STILL_VALID])
+    retained = frozenset(in_use[:MAX_RETAINED])
     own = directory.all_members().get(directory.own)
     if own is not None and any(
         certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in retained

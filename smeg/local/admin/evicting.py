@@ -51,7 +51,7 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     target = _target(directory, name, node, may_be_gone=with_admitted)
     targets = [target] if target is not None else []
     if with_admitted:
-        targets += admitted_below(directory.all_members(), node, directory.own)
+        targets += admitted_transitively(directory.all_members(), node, directory.own)
     evictions = _evictions(directory, targets)
     documents: list[bytes] = []
     for effects in evictions:
@@ -159,7 +159,7 @@ def admitted_by(all_members: Mapping[NodeKey, Member], node: NodeKey) -> list[Me
     return [member for _, member in sorted(all_members.items()) if member.certified.countersigner == node]
 
 
-def admitted_below(all_members: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
+def admitted_transitively(all_members: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
     """The members that `node` has admitted, directly or transitively. Excludes `own` and its subtree."""
     found: dict[NodeKey, Member] = {}
     unvisited = [node]

@@ -29,7 +29,7 @@ from smeg.rules.parser import read
 from smeg.rules.signed_rules import NO_RULES, CheckedRules, SignedRules, check_proposal, pack, rules_of
 from smeg.rules.version_check import HINT, check_base, later_version
 
-SHOWN_MISTAKES = 10
+MAX_ERRORS_SHOWN = 10
 
 
 class MeshRules(Behaviour):
@@ -97,7 +97,7 @@ class MeshRules(Behaviour):
         former = map(node_id, directory.ever_joined())
         checked = check_proposal(text, entities, meshes, rules_of(self._merged_state().setting), former)
         if checked.mistakes:
-            lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
+            lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")
         return checked
 

@@ -17,7 +17,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.model.settings import tags
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting
 
-MAX_STILL_VALID = MAX_PARTS * MAX_LIST_ENTRIES
+MAX_RETAINED = MAX_PARTS * MAX_LIST_ENTRIES
 
 
 class _Rank(IntEnum):

@@ -44,13 +44,13 @@ class Code:
     words: str = field(repr=False)
     """Both words, with a dash between them."""
     endpoint: Endpoint
-    inner: Endpoint | None = None
+    lan: Endpoint | None = None
     """The address for machines behind the same router."""
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
         """The addresses to ask for the token, in this order."""
-        return (self.endpoint,) if self.inner is None else (self.endpoint, self.inner)
+        return (self.endpoint,) if self.lan is None else (self.endpoint, self.lan)
 
     def __str__(self) -> str:
         texts = (endpoint.host if endpoint.port == DEFAULT_PORT else str(endpoint) for endpoint in self.dial_endpoints)
@@ -73,10 +73,10 @@ def parse_code(text: str) -> Code:
             near = get_close_matches(word, words, 1)
             suggestion = f" (did you mean {near[0]}?)" if near else ""
             raise LocalError("code-unreadable", f"{word!r} is not a word of a code{suggestion}", _HINT)
-    endpoint, *inner = map(_parse_address, found["addresses"].split(","))
-    if len(inner) > 1:
+    endpoint, *lan = map(_parse_address, found["addresses"].split(","))
+    if len(lan) > 1:
         raise LocalError("code-unreadable", f"{text.strip()!r} names more than two addresses", _HINT)
-    return Code(int(found["number"]), f"{found['first']}-{found['second']}", endpoint, *inner)
+    return Code(int(found["number"]), f"{found['first']}-{found['second']}", endpoint, *lan)
 
 
 def _normalise(text: str) -> str:
@@ -150,8 +150,8 @@ def lan_endpoint(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | N
     """If a machine publishes its router's address: its own address in the network behind that router."""
     if is_private(published.host):
         return None
-    inner = [each for each in endpoints if is_dialable(each.host) and is_private(each.host)]
-    return next((each for each in inner if (":" in each.host) == (":" in published.host)), None)
+    lan = [each for each in endpoints if is_dialable(each.host) and is_private(each.host)]
+    return next((each for each in lan if (":" in each.host) == (":" in published.host)), None)
 
 
 def easiest_endpoint(endpoints: list[Endpoint]) -> Endpoint | None:

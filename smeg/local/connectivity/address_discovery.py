@@ -21,7 +21,7 @@ MAX_EXTRA_DIALS = 4
 Address = IPv4Address | IPv6Address
 
 
-def seen_address(raw: bytes) -> Address | None:
+def parse_reported_address(raw: bytes) -> Address | None:
     """The address in these 4 or 16 bytes, if others could dial it; else None."""
     if len(raw) not in (4, 16):
         return None
@@ -43,7 +43,7 @@ class AddressDiscovery:
 
     def add_report(self, curve: bytes, raw: bytes) -> None:
         """Record the source address that a member reports. `curve` is the member's gossip key (ZeroMQ CURVE)."""
-        address = seen_address(raw)
+        address = parse_reported_address(raw)
         if address is None:
             return
         self._reports[curve] = address

@@ -28,7 +28,7 @@ from smeg.documents.endpoints import is_private
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
-from smeg.local.connectivity.address_discovery import seen_address
+from smeg.local.connectivity.address_discovery import parse_reported_address
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.rate_limits import TokenBucket, TokenBuckets
@@ -145,7 +145,7 @@ class Round:
         # Release 1.1 gives up after 2 s. On a slow link, no handshake can be complete by then.
         gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.rtt.smoothed
         if not gave_up_early:
-            address = seen_address(result[RESULT_BYTES:])
+            address = parse_reported_address(result[RESULT_BYTES:])
             self.results[tester] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
 
     def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:

@@ -27,10 +27,10 @@ FIRST_INTERVAL = 30.0
 INTERVAL_GROWTH = 4
 """The factor by which the interval grows after each round that changes nothing."""
 LONGEST_INTERVAL = 900.0
-FIRST_HOLD = 30.0
+FIRST_HOLD_DOWN = 30.0
 """Seconds of the first hold-down."""
-LONGEST_HOLD = 3600.0
-HOLD_RESET_AFTER = 4 * LONGEST_HOLD
+MAX_HOLD_DOWN = 3600.0
+HOLD_RESET_AFTER = 4 * MAX_HOLD_DOWN
 """Seconds without a change after which the hold-down is reset."""
 
 
@@ -43,7 +43,7 @@ class Hysteresis:
         """Consecutive rounds that would change the role."""
         self._retries_left = 0
         self._held_until = -inf
-        self._hold_backoff = Backoff(None, FIRST_HOLD, LONGEST_HOLD, HOLD_RESET_AFTER)
+        self._hold_backoff = Backoff(None, FIRST_HOLD_DOWN, MAX_HOLD_DOWN, HOLD_RESET_AFTER)
         self._interval = FIRST_INTERVAL
 
     def endpoints_changed(self) -> None:

@@ -26,9 +26,9 @@ class OwnRelay:
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down_or_timed_out: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down, or from which this client gets no heartbeats."""
-        self._silent: frozenset[NodeKey] = frozenset()
-        self._unfit: frozenset[NodeKey] = frozenset()
-        self._stall_of_peers = 0.0
+        self._unresponsive: frozenset[NodeKey] = frozenset()
+        self._unfit_relays: frozenset[NodeKey] = frozenset()
+        self._peer_lag = 0.0
         self._next_hops: frozenset[NodeKey] | None = None
         """The next hops of this node's routes. None until the routes are known."""
         self._direct_peers: frozenset[NodeKey] | None = None
@@ -46,11 +46,11 @@ class OwnRelay:
                 self._next_hops = frozenset(route.via for route in (*message.routes, *message.own_routes))
             case m.PathsChanged():
                 self._direct_peers = direct_peers(message.hops, self._members)
-                self._unfit = message.unfit
+                self._unfit_relays = message.unfit
             case m.TunnelsPolled():
-                self._silent = frozenset(message.silent)
+                self._unresponsive = frozenset(message.silent)
             case m.PeerLagChanged():
-                self._stall_of_peers = message.seconds
+                self._peer_lag = message.seconds
 
     def update_record(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
         """Put the currently chosen peers into the next record."""
@@ -60,8 +60,8 @@ class OwnRelay:
         published = writer.wanted.via
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(published), None))
-        down, stall = self._down_or_timed_out, self._stall_of_peers
-        self._choice.update(self._members, self._pruned, schedule, down, self._silent, self._unfit, stall)
+        down, stall = self._down_or_timed_out, self._peer_lag
+        self._choice.update(self._members, self._pruned, schedule, down, self._unresponsive, self._unfit_relays, stall)
         direct = set(self._next_hops or ())
         if Relays(self._members, self._pruned).decrypted_members():
             # Packets that a peer decrypts and relays to this node use the direct path too, so all members must know it.

@@ -33,13 +33,13 @@ FIRST_ROUND_AFTER = 0.5
 """Seconds from the moment when there is a peer to ask until the first round."""
 NEW_ENDPOINTS_KNOWN_AFTER = 2.0
 """Seconds until the testers know this node's new endpoints."""
-LEAST_INTERVAL = 15.0
+MIN_RECONNECT_INTERVAL = 15.0
 """The minimum seconds between a round and one that a reconnection triggers."""
 INCONCLUSIVE_BACKOFF = (2.0, 30.0)
 """The minimum and maximum seconds until an inconclusive round is repeated."""
 FALLBACK_AFTER = 60.0
 """Seconds without a live peer after which a client acts as a peer, so that the mesh has one."""
-ASKERS_PER_NEW_PEER = 8
+REQUESTERS_PER_NEW_PEER = 8
 """How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
 
 
@@ -76,7 +76,7 @@ class Testers:
         new = eligible - self._seen_peers
         self._seen_peers -= changed
         self._seen_peers |= eligible
-        if not new or self._random.random() * len(self._seen_peers) >= ASKERS_PER_NEW_PEER:
+        if not new or self._random.random() * len(self._seen_peers) >= REQUESTERS_PER_NEW_PEER:
             return False
         self._new_peers = new
         return True
@@ -233,7 +233,7 @@ class Reachability:
     def link_restored(self, now: float) -> None:
         """Test again soon after a reconnection, because the NAT may have a new address."""
         if self.nat_address is not None and self._next_round_at is not None:
-            soon = max(now + FIRST_ROUND_AFTER, self._last_round_at + LEAST_INTERVAL, self._no_round_before)
+            soon = max(now + FIRST_ROUND_AFTER, self._last_round_at + MIN_RECONNECT_INTERVAL, self._no_round_before)
             self._next_round_at = min(self._next_round_at, soon)
 
     def act(self, schedule: Schedule) -> list[Message]:

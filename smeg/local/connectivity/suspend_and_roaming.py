@@ -10,11 +10,11 @@ from collections.abc import Collection
 from math import inf
 
 from smeg import messages as m
-from smeg.local.connectivity.address_discovery import MAX_REPORTS, Address, seen_address
+from smeg.local.connectivity.address_discovery import MAX_REPORTS, Address, parse_reported_address
 
 SHORTEST_SUSPENSION = 1.0
 """Seconds. The two clocks whose difference shows a suspension are not read at the same instant."""
-LONGEST_DELAY = 8.0
+MAX_WAKE_UP_DELAY = 8.0
 """Seconds. A daemon that wakes up later than this was frozen, not merely slow, and other members have timed it out."""
 REPORTED_MOVE_INTERVAL = 60.0
 """The minimum seconds between two moves that are known only from members' reports. Some NATs give each connection
@@ -39,7 +39,7 @@ class SuspendAndRoamingDetector:
         daemon is stopped, which shows as a very late wake-up.
         """
         was_suspended = suspended_seconds - self._suspended_seconds >= SHORTEST_SUSPENSION
-        was_stopped = deadline is not None and now - max(deadline, self._ran_at) > LONGEST_DELAY
+        was_stopped = deadline is not None and now - max(deadline, self._ran_at) > MAX_WAKE_UP_DELAY
         self._ran_at = now
         if not was_suspended and not was_stopped:
             return None
@@ -56,7 +56,7 @@ class SuspendAndRoamingDetector:
     def address_reported(self, curve: bytes, raw: bytes, now: float) -> m.SleptOrMoved | None:
         """Record the source address that a member sees for this host. If it differs from that member's previous report,
         the public address of this host's NAT has changed."""
-        address = seen_address(raw)
+        address = parse_reported_address(raw)
         if address is None:
             return None
         before = self._seen_at.pop((curve, address.version), address)

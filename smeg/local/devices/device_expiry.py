@@ -23,7 +23,7 @@ MAX_REMEMBERED = 1024
 """Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
 
 
-def expired_here(context: MeshContext, clients: Iterable[Device]) -> set[bytes]:
+def remembered_as_expired(context: MeshContext, clients: Iterable[Device]) -> set[bytes]:
     """The keys of those `clients` that this node, as their backup peer, has seen expire."""
     remembered = set(context.committer.stored.expired_devices)
     return {client.wireguard for client in clients if (client.expires, client.wireguard) in remembered}

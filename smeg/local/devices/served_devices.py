@@ -15,7 +15,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.devices.backup_peers import MAX_BACKUP_DEVICES, devices_backed_by
-from smeg.local.devices.device_expiry import expired_here
+from smeg.local.devices.device_expiry import remembered_as_expired
 from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, valid_listing
 from smeg.model.devices.handshake_reports import MAX_EPOCH, NO_HANDSHAKE, HandshakeReport, published_report
@@ -59,7 +59,7 @@ class ServedDevices(Behaviour):
         self._own, self._is_outdated = own, False
         devices = context.facts.devices.values()
         own_keys = {client.wireguard for client in own}
-        excluded = own_keys | expired_here(context, (client for _, client in devices))
+        excluded = own_keys | remembered_as_expired(context, (client for _, client in devices))
         others = (each for each in devices if each[1].wireguard not in excluded)
         backed_up = devices_backed_by(directory.own, directory.members, others)
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])

@@ -30,7 +30,7 @@ WAIT_TIMEOUT = 10.0
 """Seconds to wait for documents that are newer than the backup."""
 WAIT_AFTER_UPDATE = 1.0
 """Seconds to wait for more of them after the last one."""
-INTRODUCE_TO = 2
+CONTACTS_AFTER_RECOVERY = 2
 """How many bootstrap peers are contacted right after the recovery."""
 
 
@@ -52,7 +52,7 @@ class BackupRecovery:
         self._publisher.paused = self._committer.stored.stale
         self._timeout_at = self._wait_until = now + WAIT_TIMEOUT
 
-    def is_waiting(self, schedule: Schedule) -> bool:
+    def poll_waiting(self, schedule: Schedule) -> bool:
         """Whether this node still waits for its documents from the other members."""
         had_others = bool(self._committer.stored.contacts) or not self._context.directory.is_alone()
         return self._publisher.paused and had_others and not schedule.is_due(self._wait_until)
@@ -71,7 +71,7 @@ class BackupRecovery:
         if has_update and self._lifecycle.is_member:
             self._wait_until = min(self._timeout_at, now + WAIT_AFTER_UPDATE)
 
-    def why_replaced(self) -> Problem | None:
+    def replacement_problem(self) -> Problem | None:
         """The problem, if this node's state was restored on another machine."""
         stored = self._committer.stored
         if stored.stale or max(self._last_restored_at(), self._duplicate_restored_at) <= stored.restored:
@@ -113,4 +113,4 @@ class BackupRecovery:
     def _introduce(self, now: float) -> list[Message]:
         """Contact some peers. That is the only way to learn of an eviction of this node since the backup."""
         stored = self._committer.stored
-        return introduce(stored, self._publisher.record, stored.contacts[:INTRODUCE_TO])
+        return introduce(stored, self._publisher.record, stored.contacts[:CONTACTS_AFTER_RECOVERY])

@@ -38,10 +38,10 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack, unpack
 
-SHORTEST_WAIT = 1.0
+MIN_CHALLENGE_INTERVAL = 1.0
 """Seconds between two challenges. The interval doubles until the next change."""
-LONGEST_WAIT = 60.0
-ECHOES = 2
+MAX_CHALLENGE_INTERVAL = 60.0
+REQUIRED_ECHOES = 2
 """After a change, challenges are repeated until reflectors have mirrored this many back to the sender."""
 PAUSED_CHALLENGE_INTERVAL = 4.0
 """The maximum seconds between two challenges of a paused daemon."""
@@ -60,14 +60,14 @@ MAX_PAUSED_DUPLICATES = 1024
 class _MeshState(Struct):
     config: m.DuplicateCheckContacts
     """The reflectors, and this node's restore time and record sequence number (`counter`)."""
-    last_at: float = -SHORTEST_WAIT
-    wait: float = SHORTEST_WAIT
-    missing_echoes: int = ECHOES
+    last_at: float = -MIN_CHALLENGE_INTERVAL
+    wait: float = MIN_CHALLENGE_INTERVAL
+    missing_echoes: int = REQUIRED_ECHOES
     duplicate_counter: int = 0
     """The highest record sequence number that a duplicate has reported."""
 
     def reset_backoff(self) -> None:
-        self.wait, self.missing_echoes = SHORTEST_WAIT, ECHOES
+        self.wait, self.missing_echoes = MIN_CHALLENGE_INTERVAL, REQUIRED_ECHOES
 
 
 class _SentChallenge(Struct):
@@ -203,7 +203,7 @@ class DuplicateDetector:
         return state.last_at + state.wait if state.missing_echoes > 0 else None
 
     def _send_challenge(self, state: _MeshState, now: float) -> list[Message]:
-        state.last_at, state.wait = now, min(2 * state.wait, LONGEST_WAIT)
+        state.last_at, state.wait = now, min(2 * state.wait, MAX_CHALLENGE_INTERVAL)
         self._sent = {key: each for key, each in self._sent.items() if now - each.sent_at < NONCE_LIFETIME}
         nonce = self._random.randbytes(RANDOM_BYTES)
         self._sent[nonce] = _SentChallenge(now)

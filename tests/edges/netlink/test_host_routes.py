@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from smeg.edges.netlink.host_routes import Coverage, route_coverage
 from smeg.model.host_setup.kernel_routing import ListedRoute
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.routing.probing import LOST_AFTER, PROBE_INTERVAL, RECOVERED_AFTER, OfferedNetworks
+from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, OfferedNetworks
 from tests.helpers.builders import QUICK
 
 OFFICE, SITES = IPv6Network("2001:db8:7::/64"), IPv6Network("2001:db8::/32")
@@ -77,7 +77,7 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
     offered, now = OfferedNetworks([OFFICE, SITES]), 0.0
 
     def lost_after(
-        office: tuple[Coverage, Coverage], seconds: float = PROBE_INTERVAL * LOST_AFTER
+        office: tuple[Coverage, Coverage], seconds: float = PROBE_INTERVAL * FAILURE_THRESHOLD
     ) -> frozenset[IPv6Network]:
         """The networks that are lost after this time. The other network is reached by the default route all the
         time."""

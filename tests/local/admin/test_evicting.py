@@ -1,6 +1,6 @@
 """The members that an evicted node had admitted: which of them stay, and which are removed with it."""
 
-from smeg.local.admin.evicting import admitted_below, effects_of_evicting
+from smeg.local.admin.evicting import admitted_transitively, effects_of_evicting
 from tests.helpers.builders import MadeMesh, NodeLedger
 
 MESH = MadeMesh("evicting")
@@ -54,4 +54,4 @@ def test_all_members_below_a_node_are_found_except_the_asking_node_and_those_bel
     admitted = MESH.joined("admitted", many, ADMITTER)
     below, own = MESH.joined("below", many, admitted), MESH.joined("own", many, admitted)
     store = ledger_with(admitted, below, own, MESH.joined("mine", many, own))
-    assert keys(admitted_below(store.members, ADMITTER.key, own.key)) == {admitted.key, below.key}
+    assert keys(admitted_transitively(store.members, ADMITTER.key, own.key)) == {admitted.key, below.key}

@@ -11,7 +11,12 @@ from hypothesis import strategies as st
 
 from smeg.edges.gossip.frames import HELLO_ANSWER, hello_answer, parse
 from smeg.errors import RemoteError
-from smeg.local.connectivity.address_discovery import MAX_EXTRA_DIALS, MAX_REPORTS, AddressDiscovery, seen_address
+from smeg.local.connectivity.address_discovery import (
+    MAX_EXTRA_DIALS,
+    MAX_REPORTS,
+    AddressDiscovery,
+    parse_reported_address,
+)
 from tests.helpers.builders import QUICK
 
 TRUE, LIE, LOCAL = "192.0.2.7", "198.51.100.66", "10.0.0.5"
@@ -118,7 +123,7 @@ def test_the_number_of_reports_is_bounded() -> None:
 @QUICK
 @given(st.binary(max_size=20))
 def test_any_report_is_a_dialable_address_or_ignored(raw: bytes) -> None:
-    found = seen_address(raw)
+    found = parse_reported_address(raw)
     assert found is None or not (found.is_loopback or found.is_multicast or found.is_unspecified or found.is_link_local)
 
 

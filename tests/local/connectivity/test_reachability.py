@@ -16,7 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.local.connectivity.dial_backs import BURST, DialBackResponder, Outcome, majority_outcome
-from smeg.local.connectivity.hysteresis import LONGEST_HOLD, LONGEST_INTERVAL, RETRIES, Hysteresis
+from smeg.local.connectivity.hysteresis import LONGEST_INTERVAL, MAX_HOLD_DOWN, RETRIES, Hysteresis
 from smeg.local.connectivity.reachability import FALLBACK_AFTER, Reachability
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
@@ -49,10 +49,10 @@ def test_the_role_changes_seldom_and_converges_for_any_outcomes(rounds: list[Out
         before = hysteresis.accepted
         wait = hysteresis.count_round(outcome, now)
         changes += [now] if hysteresis.accepted is not before else []
-        assert 0 < wait <= LONGEST_HOLD
+        assert 0 < wait <= MAX_HOLD_DOWN
         now += wait
     assert all(len([at for at in changes if start <= at < start + HOUR]) <= 8 for start in changes)
-    until = now + LONGEST_HOLD + 3 * LONGEST_INTERVAL
+    until = now + MAX_HOLD_DOWN + 3 * LONGEST_INTERVAL
     while now < until:
         now += hysteresis.count_round(truth, now)
     assert (hysteresis.accepted is Outcome.DIALLABLE) == (truth is Outcome.DIALLABLE)

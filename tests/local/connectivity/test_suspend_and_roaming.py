@@ -5,7 +5,11 @@ from __future__ import annotations
 from ipaddress import ip_address
 
 from smeg import messages as m
-from smeg.local.connectivity.suspend_and_roaming import LONGEST_DELAY, REPORTED_MOVE_INTERVAL, SuspendAndRoamingDetector
+from smeg.local.connectivity.suspend_and_roaming import (
+    MAX_WAKE_UP_DELAY,
+    REPORTED_MOVE_INTERVAL,
+    SuspendAndRoamingDetector,
+)
 
 SLEPT, MOVED = m.SleptOrMoved(has_slept=True, has_moved=False), m.SleptOrMoved(has_slept=False, has_moved=True)
 SERVER, OTHER = b"s" * 32, b"o" * 32
@@ -32,7 +36,7 @@ def test_a_daemon_that_was_stopped_has_slept_once_however_many_messages_wait() -
 def test_a_daemon_that_is_idle_or_late_or_busy_has_not_slept() -> None:
     host = at_home()
     assert host.note_wake_up(100.0, 100.0, 500.0) is None
-    assert not any(host.note_wake_up(101.0 + step * LONGEST_DELAY, 101.0, 500.0) for step in range(10))
+    assert not any(host.note_wake_up(101.0 + step * MAX_WAKE_UP_DELAY, 101.0, 500.0) for step in range(10))
 
 
 def test_losing_and_gaining_an_address_are_moves() -> None:

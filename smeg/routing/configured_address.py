@@ -23,7 +23,7 @@ BACKOFF = 2 * TENTATIVE_SECONDS
 """The retry delay after yielding, in seconds for each competitor with a lower key."""
 
 
-class ChosenAddress:
+class ConfiguredAddress:
     """The configured address of the node `own` in one mesh."""
 
     def __init__(self, mesh: str, own: NodeKey) -> None:

@@ -13,7 +13,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.routing.chosen_address import BACKOFF
+from smeg.routing.configured_address import BACKOFF
 from smeg.routing.core import RoutingTable
 from tests.helpers.builders import WALL
 from tests.helpers.mesh_facts import facts_changed, facts_of
