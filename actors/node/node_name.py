@@ -27,7 +27,7 @@ def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
     for view in query.dashboard.meshes.values():
         if own in view.table and view.table[own].record.name == name:
             continue
-        view.facts.settings.given_names.check_is_free(name, view.name)
+        view.facts.settings.dns_records.check_is_free(name, view.name)
         if any(client.name == name for _, client in view.facts.at(query.wall).devices.values()):
             raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
         for key, member in view.table.items():

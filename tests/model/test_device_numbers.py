@@ -73,7 +73,7 @@ def test_a_peer_cannot_take_an_address_outside_its_own_by_an_earlier_time() -> N
 
 
 def test_a_device_keeps_its_address_at_its_spare() -> None:
-    moved = replace(device(b"a", NETWORK[NUMBER]), first_peer=PEER)
+    moved = replace(device(b"a", NETWORK[NUMBER]), primary_peer=PEER)
     assert holders((STRANGER, moved)) == {moved: NETWORK[NUMBER]}
 
 

@@ -175,7 +175,10 @@ def test_no_peer_crowds_the_devices_of_another_out_of_a_spare() -> None:
     members = core(spare, "membership@", Membership).store.roster.members
     details = DeviceDetails(KEY, spare=spare.key, spare_wireguard=members[spare.key].certified.wireguard)
     devices = [(peer.key, Device("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
-    assert [each.first_peer for each in devices_backed_by(spare.key, members, devices)[:2]] == [greedy.key, modest.key]
+    assert [each.primary_peer for each in devices_backed_by(spare.key, members, devices)[:2]] == [
+        greedy.key,
+        modest.key,
+    ]
 
 
 def test_members_learn_of_a_handshake_that_the_interface_shows() -> None:
