@@ -13,28 +13,42 @@ from smeg import __version__
 from smeg.api import (
     admins,
     devices,
+    diagnostics,
     events,
     exits,
     invitations,
     members,
     meshes,
-    predecessor_paths,
     profile,
     routes,
     rules,
     shares,
-    status,
+    v1,
     web,
 )
 from smeg.api.daemon import Daemon
 from smeg.api.mesh_access import MeshAccess
 from smeg.api.operations import declared_operations
-from smeg.api.responses import PREDECESSOR_PREFIX, install_error_handlers, reject_unknown_parameters
+from smeg.api.responses import V1_PREFIX, install_error_handlers, reject_unknown_parameters
 from smeg.api.schemas import response_model
 from smeg.commands.values import ProblemRow
 
-PAGE = Path(__file__).parent / "page"
-_TOPICS = (status, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events, web)
+WEB_UI_FOLDER = Path(__file__).parent / "page"
+_TOPICS = (
+    diagnostics,
+    meshes,
+    members,
+    invitations,
+    admins,
+    profile,
+    devices,
+    routes,
+    exits,
+    shares,
+    rules,
+    events,
+    web,
+)
 _ERROR_STATUSES = {
     400: "An argument is invalid.",
     401: "The token is missing or invalid.",
@@ -77,14 +91,14 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
     for router in (*(topic.router for topic in _TOPICS), declared_operations()):
         app.include_router(router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
-        predecessor_paths.router,
-        prefix=PREDECESSOR_PREFIX,
+        v1.router,
+        prefix=V1_PREFIX,
         responses={code: errors[code] for code in (401, 403, 408, 413, 415, 422, 429)},
         dependencies=dependencies,
         tags=["predecessor"],
     )
     install_error_handlers(app)
-    app.mount("/", StaticFiles(directory=PAGE, html=True))
+    app.mount("/", StaticFiles(directory=WEB_UI_FOLDER, html=True))
     return app
 
 

@@ -41,7 +41,7 @@ _STATUS: Mapping[str, int] = {
 }
 
 
-def status_of(problem: Problem) -> int:
+def http_status(problem: Problem) -> int:
     """The HTTP status for an error. Unlisted codes give 404 if they start with `unknown-`, and otherwise 409."""
     if problem.code.startswith("token-"):
         return 400

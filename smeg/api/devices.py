@@ -15,7 +15,7 @@ from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.commands.declaration import Http
 from smeg.commands.devices import PREPARE_DEVICE, DeviceOptions, ExpiringDeviceArguments
 from smeg.commands.routes import PLAN
-from smeg.commands.values import InMesh, Value
+from smeg.commands.values import Constraints, InMesh
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import wg_quick
 from smeg.steps.device_warnings import default_endpoint_warning
@@ -25,7 +25,7 @@ router = APIRouter()
 
 
 class NewDevice(ExpiringDeviceArguments, QrOption):
-    dns: NotRequired[Annotated[list[str], Value("addresses", example=["9.9.9.9"])]]
+    dns: NotRequired[Annotated[list[str], Constraints("addresses", example=["9.9.9.9"])]]
     """DNS servers for the device."""
 
 
@@ -46,7 +46,7 @@ def add_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
 
 
 class CreateFilesRequest(DeviceOptions, QrOption):
-    public_key: NotRequired[Annotated[str, Value(high=64)]]
+    public_key: NotRequired[Annotated[str, Constraints(high=64)]]
     """A key that was made on the device. Then the files have no private key, and there are no QR codes."""
 
 

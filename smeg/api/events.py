@@ -19,7 +19,7 @@ from starlette.exceptions import HTTPException
 
 from smeg.answers.events.journal import MAX_EVENTS
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.notations import OneMesh
+from smeg.api.request_types import MeshFilter
 from smeg.api.responses import json
 from smeg.api.schemas import response_model
 from smeg.commands.node import EVENTS, Events, EventsRequest
@@ -41,13 +41,13 @@ _SessionCheck = Callable[[], Awaitable[bool]]
 def _session_check(request: Request) -> _SessionCheck | None:
     """A function that returns whether the browser session of a request is still valid."""
     access = request.app.state.mesh_access
-    return None if access is None else partial(access.still_allows, request.scope)
+    return None if access is None else partial(access.revalidate_request, request.scope)
 
 
 @router.get("/events", response_model=response_model(Events))
 def events(
     daemon: DaemonParam,
-    mesh: OneMesh = None,
+    mesh: MeshFilter = None,
     last: Last = 100,
     run: Annotated[str | None, Query(max_length=64, description="`run` of an earlier answer.")] = None,
     since: Annotated[int | None, Query(ge=0, le=2**53, description="`next` of an earlier answer.")] = None,
@@ -61,7 +61,7 @@ def events(
 @router.get("/events/stream", responses={200: {"content": {"text/event-stream": {"schema": {"type": "string"}}}}})
 async def stream(
     daemon: DaemonParam,
-    mesh: OneMesh = None,
+    mesh: MeshFilter = None,
     last: Last = 0,
     last_event_id: Annotated[str | None, Header(max_length=128)] = None,
     is_allowed: Annotated[_SessionCheck | None, Depends(_session_check)] = None,

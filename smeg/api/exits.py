@@ -10,15 +10,15 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.declaration import Http
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, ExitList, ExitOptions, Pause
-from smeg.commands.values import Changed, NoArguments, NodeText
-from smeg.steps.exits import UsedExits, offer_exit, pause_exit, use_exit
+from smeg.commands.values import Changed, NoArguments, NodeRef
+from smeg.steps.exits import UsedExits, advertise_exit, pause_exit, use_exit
 
 router = APIRouter()
 StopExitRequest = TypedDict("StopExitRequest", {"for": NotRequired[Pause | None]})
 
 
 class UseExitArguments(ExitOptions):
-    node: NotRequired[NodeText | None]
+    node: NotRequired[NodeRef | None]
     """The exit node to use. Default: balance the load over all exit nodes."""
 
 
@@ -47,7 +47,7 @@ def use_none(daemon: Daemon, arguments: StopExitRequest) -> ChangedExits:
 @operation(router, Http("PUT /exits/own"))
 def offer(daemon: Daemon, arguments: NoArguments) -> ChangedExits:
     """Make this host an exit node."""
-    return _with_exit_list(daemon, {"changed": offer_exit(daemon.ask)})
+    return _with_exit_list(daemon, {"changed": advertise_exit(daemon.ask)})
 
 
 @operation(router, Http("DELETE /exits/own"))

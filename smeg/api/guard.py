@@ -21,7 +21,7 @@ from functools import lru_cache
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from smeg.api.daemon import status_of
+from smeg.api.daemon import http_status
 from smeg.api.mesh_access import SIGN_IN, MeshAccess
 from smeg.api.responses import error_response
 from smeg.api.serving import AUTHENTICATED, MAX_CONNECTIONS
@@ -200,9 +200,9 @@ class Guard:
             return None
         try:
             token = _bearer_token(headers)
-            sign_in = None if token is None else await access.sign_in_of(token, scope)
+            sign_in = None if token is None else await access.authenticate(token, scope)
         except SmegError as error:
-            return Rejection(status_of(error.problem), error.problem)
+            return Rejection(http_status(error.problem), error.problem)
         if sign_in is None:
             return rejection
         if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {path}".rstrip("\n")):

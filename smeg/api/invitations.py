@@ -12,7 +12,7 @@ from smeg.api.qr import QrField, QrOption, qr_field
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import AdmissionArguments, InviteRequest, Tokens
 from smeg.commands.values import Changed, InMesh
-from smeg.steps.inviting import CODE_SECONDS, new_code, new_token, private_address_note, tokens_of
+from smeg.steps.inviting import CODE_SECONDS, fetch_tokens, new_code, new_token, private_address_note
 
 router = APIRouter()
 
@@ -60,4 +60,4 @@ class ListTokensRequest(InMesh):
 @operation(router, Http("GET /meshes/{mesh}/tokens"))
 def list_tokens(daemon: Daemon, arguments: ListTokensRequest) -> Tokens:
     """The tokens with which nodes can join. A node knows the tokens that it created, and all used tokens."""
-    return tokens_of(daemon.ask, arguments["mesh"], arguments.get("all", False))
+    return fetch_tokens(daemon.ask, arguments["mesh"], arguments.get("all", False))

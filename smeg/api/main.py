@@ -73,7 +73,7 @@ def main(
         with listen(host, port) as listening:
             _report("warning", _listen_warning(host))
             bound_port = int(listening.getsockname()[1])
-            policy = AccessPolicy(known_hosts(host, bound_port, names), token, local_names(host))
+            policy = AccessPolicy(allowed_hosts(host, bound_port, names), token, loopback_names(host))
             daemon = Daemon(socket or default_socket(), timeout)
             access = MeshAccess(daemon, sign_ins, MeshListeners(bound_port), _warn)
             server = make_server(Guard(make_app(daemon, access), policy, access))
@@ -96,16 +96,16 @@ def _warn(problem: Problem) -> None:
     _report("warning", problem.message)
 
 
-def known_hosts(address: str, port: int, names: tuple[str, ...]) -> frozenset[str]:
-    """The allowed values of the `Host` header, in addition to `local_names` with any port."""
+def allowed_hosts(address: str, port: int, names: tuple[str, ...]) -> frozenset[str]:
+    """The allowed values of the `Host` header, in addition to `loopback_names` with any port."""
     own = f"[{address}]" if ":" in address else address
-    hosts = {f"{host}:{port}" for host in (*local_names(address), own)}
+    hosts = {f"{host}:{port}" for host in (*loopback_names(address), own)}
     if port == 80:
         hosts |= {host.rpartition(":")[0] for host in hosts}
     return frozenset({*hosts, *(name.lower() for name in names)})
 
 
-def local_names(address: str) -> frozenset[str]:
+def loopback_names(address: str) -> frozenset[str]:
     """The loopback host names, or none if `address` is not a loopback address."""
     return frozenset(("localhost", "127.0.0.1", "[::1]") if ip_address(address).is_loopback else ())
 

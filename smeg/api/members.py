@@ -11,15 +11,15 @@ from smeg.api.operations import operation
 from smeg.api.query import evaluate
 from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
-from smeg.commands.values import InMesh, Value
-from smeg.steps import fleets
+from smeg.commands.values import Constraints, InMesh
+from smeg.steps import inventories
 from smeg.steps.member_query import MAX_EXPRESSION_CHARACTERS
 
 router = APIRouter()
 
 
 class QueryRequest(InMesh):
-    expression: Annotated[str, Value(low=1, high=MAX_EXPRESSION_CHARACTERS, example="[?leader].name")]
+    expression: Annotated[str, Constraints(low=1, high=MAX_EXPRESSION_CHARACTERS, example="[?leader].name")]
     """JMESPath."""
 
 
@@ -37,20 +37,20 @@ def query(daemon: Daemon, arguments: QueryRequest) -> Found:
 @operation(router, Http("GET /meshes/{mesh}/inventory"))
 def inventory(daemon: Daemon, arguments: InMesh) -> dict[str, object]:
     """The members as the answer of an inventory script of Ansible, with a group for each tag."""
-    return fleets.inventory(daemon.ask, arguments["mesh"])
+    return inventories.inventory(daemon.ask, arguments["mesh"])
 
 
 class TargetsRequest(InMesh):
-    port: NotRequired[Annotated[int, Value(low=1, high=65535, example=9478)]]
+    port: NotRequired[Annotated[int, Constraints(low=1, high=65535, example=9478)]]
     """The port to scrape on every member. Give this or `service`."""
-    service: NotRequired[Annotated[str, Value("service")]]
+    service: NotRequired[Annotated[str, Constraints("service")]]
     """Scrape the members that announce this service, at its port."""
-    tag: NotRequired[Annotated[list[str], Value("tags")]]
+    tag: NotRequired[Annotated[list[str], Constraints("tags")]]
     """Only members with all of these tags."""
 
 
 @operation(router, Http("GET /meshes/{mesh}/targets"))
-def targets(daemon: Daemon, arguments: TargetsRequest) -> list[fleets.TargetGroup]:
+def targets(daemon: Daemon, arguments: TargetsRequest) -> list[inventories.TargetGroup]:
     """The members as targets for `http_sd` of Prometheus, including the offline ones."""
     port, service, tags = arguments.get("port"), arguments.get("service"), arguments.get("tag", ())
-    return fleets.targets(daemon.ask, arguments["mesh"], port, service, tags)
+    return inventories.targets(daemon.ask, arguments["mesh"], port, service, tags)

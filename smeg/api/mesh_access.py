@@ -27,13 +27,13 @@ from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.errors import LocalError, Problem, SmegError
 
-FOLLOW_INTERVAL_SECONDS = 2.0
+RECONCILE_INTERVAL_SECONDS = 2.0
 """How often the listening sockets are reconciled with this node's addresses."""
 MEMBERS_MAX_AGE_SECONDS = 2.0
 """How long the daemon's member list is cached."""
 SWEEP_INTERVAL_SECONDS = 30.0
 """How often the sign-ins of removed machines are revoked, even if no request arrives."""
-REFRESH_SECONDS = 10.0
+REFRESH_TIMEOUT_SECONDS = 10.0
 """The timeout of `refresh`, which bounds how long an unresponsive daemon can delay a revocation."""
 SIGN_IN = "smeg.sign_in"
 """The ASGI scope key under which `guard.py` stores the `SignIn` of a request. Absent if the API token was used."""
@@ -84,7 +84,7 @@ class MeshAccess:
                     if time.monotonic() >= next_sweep:
                         next_sweep = time.monotonic() + SWEEP_INTERVAL_SECONDS
                         await self.sweep()
-                await asyncio.sleep(FOLLOW_INTERVAL_SECONDS)
+                await asyncio.sleep(RECONCILE_INTERVAL_SECONDS)
         finally:
             self._save()
 
@@ -124,7 +124,7 @@ class MeshAccess:
 
     async def refresh(self) -> dict[str, Problem]:
         """Refetch the machines of all sign-ins, and revoke those of removed ones. Returns the errors by mesh id."""
-        problems, deadline = {}, asyncio.get_running_loop().time() + REFRESH_SECONDS
+        problems, deadline = {}, asyncio.get_running_loop().time() + REFRESH_TIMEOUT_SECONDS
         for mesh in {each.mesh for each in self.sign_ins.current()}:
             try:
                 async with asyncio.timeout_at(deadline):
@@ -132,7 +132,7 @@ class MeshAccess:
             except SmegError as error:
                 problems[mesh] = error.problem
             except TimeoutError:
-                problems[mesh] = Problem("timeout", f"smeg-node has not answered within {REFRESH_SECONDS:g} s")
+                problems[mesh] = Problem("timeout", f"smeg-node has not answered within {REFRESH_TIMEOUT_SECONDS:g} s")
         return problems
 
     def machine_of(self, sign_in: SignIn) -> Machine:
@@ -156,14 +156,14 @@ class MeshAccess:
             return None
         return Sender(mesh, client[0])
 
-    async def sign_in_of(self, token: str, scope: Scope) -> SignIn | None:
+    async def authenticate(self, token: str, scope: Scope) -> SignIn | None:
         """The sign-in of `token`, if it is valid for this request. Raises `SmegError` without the daemon."""
         sign_in = self.sign_ins.find(token)
         if sign_in is None or self.sender(scope) != Sender(sign_in.mesh, sign_in.address):
             return None
         return sign_in if await self._revalidate(sign_in) else None
 
-    async def still_allows(self, scope: Scope) -> bool:
+    async def revalidate_request(self, scope: Scope) -> bool:
         """Whether a long-running request, such as an event stream, may continue."""
         try:
             return SIGN_IN not in scope or await self._revalidate(scope[SIGN_IN])

@@ -78,7 +78,7 @@ class MeshListeners:
             for binding in wanted - self._sockets.keys():
                 try:
                     listening = listen(binding.address, self.port, binding.interface)
-                    self._sockets[binding] = await self._server.serve_also(listening)
+                    self._sockets[binding] = await self._server.add_socket(listening)
                 except LocalError as error:
                     errors.append(error)
             if errors:

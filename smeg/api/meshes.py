@@ -10,7 +10,7 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import JOIN_MESH, JoinedMesh, Losses, LossesRequest
-from smeg.commands.values import Value
+from smeg.commands.values import Constraints
 from smeg.local.codes.short_codes import is_code, parse_code
 from smeg.steps.joining import join_arguments
 from smeg.steps.new_mesh import create_mesh
@@ -20,8 +20,8 @@ router = APIRouter()
 
 
 class NewMesh(TypedDict):
-    name: Annotated[str, Value("label", example="paris")]
-    ipv4: NotRequired[Annotated[str, Value("range or none", example="10.20.0.0/16")] | None]
+    name: Annotated[str, Constraints("label", example="paris")]
+    ipv4: NotRequired[Annotated[str, Constraints("range or none", example="10.20.0.0/16")] | None]
     """The IPv4 network of the members, or `none`. Default: an unused one."""
 
 
@@ -32,7 +32,7 @@ def new_mesh(daemon: Daemon, arguments: NewMesh) -> JoinedMesh:
 
 
 class JoinRequest(TypedDict):
-    token: Annotated[str, Value("invitation", example="smeg1.AAAA")]
+    token: Annotated[str, Constraints("invitation", example="smeg1.AAAA")]
     """A token, also with other text around it; or a short code."""
 
 

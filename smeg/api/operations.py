@@ -9,7 +9,7 @@ from typing import Annotated, Any, TypeVar, get_type_hints
 from fastapi import APIRouter, Path, Query, Request, Response
 
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.notations import request_type
+from smeg.api.request_types import request_type
 from smeg.api.responses import json
 from smeg.api.schemas import body_model, field_documentation, response_type
 from smeg.commands.catalogue import COMMANDS

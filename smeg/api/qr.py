@@ -7,11 +7,11 @@ from typing import Annotated, NotRequired, TypedDict
 
 import segno
 
-from smeg.commands.values import Value
+from smeg.commands.values import Constraints
 
 
 class QrOption(TypedDict):
-    qr: NotRequired[Annotated[bool, Value("plain")]]
+    qr: NotRequired[Annotated[bool, Constraints("plain")]]
     """Include the secret as a QR code."""
 
 

@@ -16,9 +16,9 @@ from smeg.errors import LocalError
 from smeg.steps.member_query import search
 
 TIMEOUT_SECONDS = 5
-MEMORY = 1024 * 1024 * 1024
+MAX_MEMORY_BYTES = 1024 * 1024 * 1024
 """The limit of the subprocess's address space in bytes."""
-MAX_RESULT = 16 * 1024 * 1024
+MAX_RESULT_BYTES = 16 * 1024 * 1024
 """The largest result, in bytes of JSON."""
 
 
@@ -31,7 +31,7 @@ def evaluate(expression: str, members: list[Any]) -> Any:
     except subprocess.TimeoutExpired:
         message = f"the query took longer than {TIMEOUT_SECONDS} s"
         raise LocalError("bad-query", message, "use a simpler expression") from None
-    if process.returncode != 0 or len(process.stdout) > MAX_RESULT:
+    if process.returncode != 0 or len(process.stdout) > MAX_RESULT_BYTES:
         raise LocalError("bad-query", "the result of the query is too large", "use a simpler expression")
     response = orjson.loads(process.stdout)
     if "error" in response:
@@ -40,7 +40,7 @@ def evaluate(expression: str, members: list[Any]) -> Any:
 
 
 def _main() -> None:
-    resource.setrlimit(resource.RLIMIT_AS, (MEMORY, MEMORY))
+    resource.setrlimit(resource.RLIMIT_AS, (MAX_MEMORY_BYTES, MAX_MEMORY_BYTES))
     resource.setrlimit(resource.RLIMIT_CPU, (TIMEOUT_SECONDS, TIMEOUT_SECONDS))
     request = orjson.loads(sys.stdin.buffer.read())
     try:

@@ -11,12 +11,12 @@ from fastapi.exceptions import RequestValidationError
 from fastapi.routing import APIRoute
 from starlette.exceptions import HTTPException
 
-from smeg.api.daemon import status_of
+from smeg.api.daemon import http_status
 from smeg.errors import Problem, SmegError
 from smeg.notation import short_repr
 from smeg.steps.redaction import problem_fields
 
-PREDECESSOR_PREFIX = "/api/v1"
+V1_PREFIX = "/api/v1"
 _SECRETS = ("token", "bootstrap", "secret")
 """The fields whose values must not appear in error messages."""
 _MAX_ERRORS = 5
@@ -32,8 +32,8 @@ def error_response(status: int, problem: Problem) -> Response:
 
 
 def _predecessor_error(problem: Problem) -> Response:
-    """An error in the form of the legacy API under `PREDECESSOR_PREFIX`: `{"error": "…"}`."""
-    status = 400 if problem.code == "no-token" else status_of(problem)
+    """An error in the form of the legacy API under `V1_PREFIX`: `{"error": "…"}`."""
+    status = 400 if problem.code == "no-token" else http_status(problem)
     return json({"error": str(Problem(**problem_fields(problem)))}, status)
 
 
@@ -41,9 +41,9 @@ def install_error_handlers(app: FastAPI) -> None:
 
     @app.exception_handler(SmegError)
     def smeg_error(request: Request, error: SmegError) -> Response:
-        if request.url.path.startswith(f"{PREDECESSOR_PREFIX}/"):
+        if request.url.path.startswith(f"{V1_PREFIX}/"):
             return _predecessor_error(error.problem)
-        return error_response(status_of(error.problem), error.problem)
+        return error_response(http_status(error.problem), error.problem)
 
     @app.exception_handler(RequestValidationError)
     def invalid_request(request: Request, error: RequestValidationError) -> Response:

@@ -7,15 +7,15 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 from fastapi import APIRouter, Query, Response
 
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.notations import Name
 from smeg.api.operations import operation
+from smeg.api.request_types import Name
 from smeg.api.responses import json
 from smeg.api.schemas import response_model
 from smeg.commands.declaration import Http
 from smeg.commands.routes import WHY
-from smeg.commands.values import NodeText, Value
+from smeg.commands.values import Constraints, NodeRef
 from smeg.steps.graphs import GraphFields, fetch_graph, graph_fields, render
-from smeg.steps.pings import Pinged, ping_along
+from smeg.steps.pings import Pinged, ping_destination
 
 router = APIRouter()
 Format = Literal["json", "dot", "mermaid", "svg", "png"]
@@ -23,16 +23,16 @@ _GRAPH_TYPES = {"dot": "text/vnd.graphviz", "mermaid": "text/vnd.mermaid", "svg"
 
 
 class PingRequest(TypedDict):
-    node: NodeText
+    node: NodeRef
     """A member or an address."""
-    count: NotRequired[Annotated[int, Value(low=1, high=10, example=1)]]
+    count: NotRequired[Annotated[int, Constraints(low=1, high=10, example=1)]]
     """Default: three."""
 
 
 @operation(router, Http("POST /pings"))
 def ping(daemon: Daemon, arguments: PingRequest) -> Pinged:
     """Ping a member or an address through the mesh, and show the path to it."""
-    return ping_along(daemon.ask(WHY({"destination": arguments["node"]})), arguments.get("count", 3), daemon.ask)
+    return ping_destination(daemon.ask(WHY({"destination": arguments["node"]})), arguments.get("count", 3), daemon.ask)
 
 
 @router.get(

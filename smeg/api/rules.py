@@ -11,7 +11,7 @@ from smeg.api.operations import operation
 from smeg.commands.declaration import Http
 from smeg.commands.rules import (
     ALLOWED,
-    LONGEST_TRIAL_SECONDS,
+    MAX_TRIAL_SECONDS,
     RULES_APPLY,
     RULES_CHECK,
     Allowed,
@@ -22,7 +22,7 @@ from smeg.commands.rules import (
     ProposedRules,
     RulesText,
 )
-from smeg.commands.values import Value
+from smeg.commands.values import Constraints
 from smeg.errors import LocalError
 from smeg.rules.editing import with_rule
 from smeg.rules.parser import read
@@ -54,17 +54,17 @@ def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> Check
     return {**checked, "lockout": lockout if checked.get("ends_connection") else None}
 
 
-Word = Annotated[str, Value(low=1, high=256)]
+Word = Annotated[str, Constraints(low=1, high=256)]
 
 
 class DraftRequest(TypedDict):
-    text: Annotated[str, Value("rules", example="allow: []")]
+    text: Annotated[str, Constraints("rules", example="allow: []")]
     """The rules in YAML."""
     source: NotRequired[Word | None]
     """`from` of the rule to add. Without it, the text stays as it is."""
     destination: NotRequired[Word | None]
     """`to` of that rule."""
-    ports: NotRequired[Annotated[list[Word], Value(high=256)] | None]
+    ports: NotRequired[Annotated[list[Word], Constraints(high=256)] | None]
     """`ports` of that rule. Default: all traffic."""
 
 
@@ -89,7 +89,7 @@ def draft_rules(daemon: Daemon, arguments: DraftRequest) -> Draft:
 
 
 class NewRules(ProposedRules):
-    confirm_within: NotRequired[Annotated[int, Value("duration", 1, LONGEST_TRIAL_SECONDS, example=60)] | None]
+    confirm_within: NotRequired[Annotated[int, Constraints("duration", 1, MAX_TRIAL_SECONDS, example=60)] | None]
     """Roll the rules back after this time, unless an admin confirms them."""
 
 

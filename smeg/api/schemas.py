@@ -15,8 +15,8 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin, is_type
 
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
-from smeg.api.notations import request_type
-from smeg.commands.checking import fields_of, value_of
+from smeg.api.request_types import request_type
+from smeg.commands.checking import constraints_of, fields_of
 
 _SCHEMA_NAMES = {
     "AddRecordRequest": "NewName",
@@ -92,7 +92,7 @@ def _field(typed: type, name: str) -> Any:
 
 def field_documentation(typed: type, name: str) -> dict[str, Any]:
     """The description and the example of a field, as keywords for pydantic and FastAPI."""
-    value, text = value_of(fields_of(typed)[name].type), _docstrings(typed).get(name, "")
+    value, text = constraints_of(fields_of(typed)[name].type), _docstrings(typed).get(name, "")
     if value.notation == "duration":
         text += " In seconds, or a duration like `24h`."
     return {"description": text.strip() or None, "examples": None if value.example is None else [value.example]}

@@ -127,7 +127,7 @@ class Server(uvicorn.Server):
             if task is not None:
                 task.cancel()
 
-    async def serve_also(self, listening: socket.socket) -> ExtraSocket:
+    async def add_socket(self, listening: socket.socket) -> ExtraSocket:
         state = ServerState()
         loop = asyncio.get_running_loop()
         return ExtraSocket(await loop.create_server(lambda: Connection(self.config, state, {}), sock=listening), state)

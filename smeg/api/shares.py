@@ -10,16 +10,18 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.declaration import Http
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, SubnetArguments
-from smeg.commands.values import Changed, InMesh, NoArguments, Value
+from smeg.commands.values import Changed, Constraints, InMesh, NoArguments
 from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 from smeg.steps.sharing import SharedNetwork, share_network
 
 router = APIRouter()
-_MapTo = TypedDict("_MapTo", {"as": NotRequired[Annotated[str, Value("network", example="10.201.0.0/24")] | None]})
+_MapTo = TypedDict(
+    "_MapTo", {"as": NotRequired[Annotated[str, Constraints("network", example="10.201.0.0/24")] | None]}
+)
 
 
 class ShareSubnetRequest(SubnetArguments, _MapTo):
-    site: NotRequired[Annotated[str, Value("label", example="office")] | None]
+    site: NotRequired[Annotated[str, Constraints("label", example="office")] | None]
     """A name for the site; by default the name of this node. Subnet routers with the same subnet and site fail
     over to each other."""
     translate: NotRequired[bool]
@@ -37,7 +39,7 @@ class Shared(SharedNetwork, ShareList):
 
 
 class EnableIpv4Request(InMesh):
-    range: NotRequired[Annotated[str, Value("range", example="10.20.0.0/16")] | None]
+    range: NotRequired[Annotated[str, Constraints("range", example="10.20.0.0/16")] | None]
     """The IPv4 network of the mesh."""
 
 

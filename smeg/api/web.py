@@ -12,7 +12,7 @@ from pydantic import Field
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.mesh_access import SIGN_IN, MeshAccess
 from smeg.api.mesh_listeners import has_mesh_address
-from smeg.api.notations import MeshInPath
+from smeg.api.request_types import MeshInPath
 from smeg.api.responses import json
 from smeg.api.schemas import Body, response_model
 from smeg.api.sign_ins import LINK_SECONDS, SignIn
@@ -23,7 +23,7 @@ from smeg.errors import LocalError
 
 router = APIRouter()
 
-MAX_CHECKED = 50
+MAX_ACL_CHECKS = 50
 """For how many members and devices a new link is checked against the access rules."""
 
 
@@ -67,10 +67,10 @@ def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: i
     others += [(row["name"], row["address"]) for row in members["members"] if not row["self"]]
     blocked = [
         name
-        for name, source in others[:MAX_CHECKED]
+        for name, source in others[:MAX_ACL_CHECKS]
         if not daemon.ask(ALLOWED({"source": source, "destination": address, "port": str(port)}))["allowed"]
     ]
-    return blocked, len(others[MAX_CHECKED:])
+    return blocked, len(others[MAX_ACL_CHECKS:])
 
 
 @router.get("/web", response_model=response_model(WebState))

@@ -143,7 +143,7 @@ class SmegCli(LazyGroup, Program):
             formatter.write_dl(list(ADMIN_COMMANDS.items()))
         formatter.write(_HELP_FOOTER)
 
-    def whole_help(self, ctx: click.Context) -> str:
+    def full_help(self, ctx: click.Context) -> str:
         formatter = ctx.make_formatter()
         super().format_help(ctx, formatter)
         return formatter.getvalue()
@@ -152,7 +152,7 @@ class SmegCli(LazyGroup, Program):
 def _show_full_help(context: click.Context, parameter: click.Parameter, is_given: bool) -> None:
     if is_given and not context.resilient_parsing:
         assert isinstance(context.command, SmegCli)
-        click.echo(context.command.whole_help(context), nl=False)
+        click.echo(context.command.full_help(context), nl=False)
         context.exit()
 
 

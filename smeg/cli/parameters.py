@@ -130,10 +130,12 @@ def _device_names(context: click.Context) -> list[str]:
 
 def _token_ids(context: click.Context) -> list[str]:
     # Imported late: only tab completion needs it.
-    from smeg.steps.inviting import tokens_of
+    from smeg.steps.inviting import fetch_tokens
 
     ask = partial(_ask_for_completion, context)
-    return [row["id"] for mesh in _chosen_meshes(context) for row in tokens_of(ask, mesh, everything=False)["tokens"]]
+    return [
+        row["id"] for mesh in _chosen_meshes(context) for row in fetch_tokens(ask, mesh, everything=False)["tokens"]
+    ]
 
 
 def _known_meshes(context: click.Context) -> list[MeshRow]:

@@ -9,7 +9,7 @@ from smeg.argument_limits import LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Prefixes, Tags
 from smeg.commands.members import MemberPermissions, RoleName
-from smeg.commands.values import Changed, InMesh, NodeName, NodeText, Value
+from smeg.commands.values import Changed, Constraints, InMesh, NodeName, NodeRef
 
 
 class AdminRow(NodeName):
@@ -38,7 +38,7 @@ ADMIN_LIST = Command(
 
 
 class MemberArguments(InMesh):
-    node: NodeText
+    node: NodeRef
     """The name or id of a member."""
 
 
@@ -57,9 +57,9 @@ ADMIN_ADD = Command(
 
 
 class RemoveAdminRequest(InMesh):
-    node: NodeText
+    node: NodeRef
     """The name or id of a member, or a prefix of an admin's key."""
-    undo: NotRequired[Annotated[int, Value("duration", 0, LIFETIME)] | None]
+    undo: NotRequired[Annotated[int, Constraints("duration", 0, LIFETIME)] | None]
     """Also undo what the admin has signed in this period, counted back from now."""
 
 

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal, NamedTuple, NotRequired, cast, get_a
 import msgspec
 
 from smeg.commands.declaration import A, Command
-from smeg.commands.values import Value
+from smeg.commands.values import Constraints
 from smeg.errors import LocalError
 from smeg.notation import duration_text
 
@@ -29,10 +29,10 @@ def fields_of(typed: type) -> Mapping[str, Field]:
     }
 
 
-def value_of(hint: Any) -> Value:
-    """The `Value` annotation of a type or of an optional type. Without one, a `Value` with no limits."""
+def constraints_of(hint: Any) -> Constraints:
+    """The `Constraints` annotation of a type or of an optional type. Without one, a `Constraints` with no limits."""
     annotated = (each for each in (hint, *get_args(hint)) if get_origin(each) is Annotated)
-    return next((get_args(each)[1] for each in annotated if get_origin(hint) is not list), Value())
+    return next((get_args(each)[1] for each in annotated if get_origin(hint) is not list), Constraints())
 
 
 def choices_of(hint: Any) -> list[str]:
@@ -42,7 +42,7 @@ def choices_of(hint: Any) -> list[str]:
     return [word for inner in get_args(hint) for word in choices_of(inner)]
 
 
-def range_error(value: Value, number: float) -> str:
+def range_error(value: Constraints, number: float) -> str:
     """A phrase such as "is less than 1" if `number` is out of range, otherwise an empty string."""
     as_text = duration_text if value.notation == "duration" else str
     if value.low is not None and number < value.low:
@@ -68,7 +68,7 @@ def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]
             valid[name] = msgspec.convert(value, field.type)
         except msgspec.ValidationError as error:
             raise _bad_argument(f"{name}: {str(error)[:80]}", choices_of(field.type)) from None
-        if isinstance(value, int) and (reason := range_error(value_of(field.type), value)):
+        if isinstance(value, int) and (reason := range_error(constraints_of(field.type), value)):
             raise _bad_argument(f"{name}: {value} {reason}")
     return cast("A", valid)
 

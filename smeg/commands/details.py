@@ -5,11 +5,11 @@ from typing import Annotated, NotRequired, TypedDict
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import DeviceRow, MemberRow
 from smeg.commands.names import NameRow
-from smeg.commands.values import InAnyMesh, MeshName, ProblemRow, Value
+from smeg.commands.values import Constraints, InAnyMesh, MeshName, ProblemRow
 
 
 class ShowRequest(InAnyMesh):
-    name: NotRequired[Annotated[str, Value(low=1, high=256, example="web")] | None]
+    name: NotRequired[Annotated[str, Constraints(low=1, high=256, example="web")] | None]
     """The name, id or address of a member or a device, or a DNS record. The default is this node."""
 
 

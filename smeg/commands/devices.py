@@ -9,18 +9,18 @@ from typing import Annotated, NotRequired, TypedDict
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Tags
 from smeg.commands.members import ChosenOptions, DeviceRow
-from smeg.commands.values import Changed, InMesh, MeshName, Value
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName
 
-MAX_STATIC_LIFETIME = 10 * 365 * 24 * 3600
+MAX_DEVICE_LIFETIME = 10 * 365 * 24 * 3600
 """The longest lifetime of a device, in seconds."""
 
 
 class DeviceArguments(InMesh):
-    name: Annotated[str, Value("label", example="phone")]
+    name: Annotated[str, Constraints("label", example="phone")]
 
 
 class ExpiringDeviceArguments(DeviceArguments):
-    expires: NotRequired[Annotated[int, Value("duration", 1, MAX_STATIC_LIFETIME, example=2592000)] | None]
+    expires: NotRequired[Annotated[int, Constraints("duration", 1, MAX_DEVICE_LIFETIME, example=2592000)] | None]
     """How long the device may connect. Default: a year."""
 
 
@@ -66,10 +66,10 @@ class ConfigFileOptions(TypedDict):
     """More shared subnets that the device reaches at their real addresses. With the word `ranges`, the device reaches
     other shared IPv4 subnets only at their mapped addresses, and its file does not route all of `fd00::/8`. An empty
     list or `auto` restores the default."""
-    endpoint: NotRequired[Annotated[str, Value(high=300, example="192.0.2.1:443")]]
+    endpoint: NotRequired[Annotated[str, Constraints(high=300, example="192.0.2.1:443")]]
     """The address or host name at which the device reaches its first peer, with or without a UDP port. An empty text or
     `auto` restores the default."""
-    mtu: NotRequired[Annotated[int, Value(low=MIN_DEVICE_MTU, high=MAX_DEVICE_MTU, example=1280)] | None]
+    mtu: NotRequired[Annotated[int, Constraints(low=MIN_DEVICE_MTU, high=MAX_DEVICE_MTU, example=1280)] | None]
     """The MTU of the device's tunnel, in bytes. Default: 1280."""
     dns: NotRequired[list[str]]
     """The addresses of the device's DNS servers. The word `mesh` stands for its peer, and `none` leaves the DNS
@@ -77,8 +77,8 @@ class ConfigFileOptions(TypedDict):
 
 
 class DeviceOptions(InMesh, ConfigFileOptions):
-    name: Annotated[str, Value("typed label", example="phone")]
-    expires: NotRequired[Annotated[int, Value("duration", 1, MAX_STATIC_LIFETIME, example=2592000)] | None]
+    name: Annotated[str, Constraints("typed label", example="phone")]
+    expires: NotRequired[Annotated[int, Constraints("duration", 1, MAX_DEVICE_LIFETIME, example=2592000)] | None]
     """How long the device may connect. Default: until it is removed."""
     exit: NotRequired[bool]
     """Whether the device sends all its internet traffic through its peer."""
@@ -184,7 +184,7 @@ class DeletedDevice(Changed):
     name: str
 
 
-DELETE_STATIC = Command(
+DELETE_DEVICE = Command(
     "delete-static", DeleteDeviceRequest, DeletedDevice, "Remove a device that this node has added.",
     actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
 )  # fmt: skip

@@ -4,11 +4,11 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, MeshName, NoArguments, NodeName, ProblemRow, Value
+from smeg.commands.values import Changed, Constraints, MeshName, NoArguments, NodeName, ProblemRow
 
 ADVERTISE_TIMEOUT_SECONDS = 45.0
 """The timeout for advertising an exit node or a subnet. The first time, the daemon may have to reload firewalld."""
-Pause = Annotated[int, Value("duration", 1, LONGEST_PAUSE)]
+Pause = Annotated[int, Constraints("duration", 1, LONGEST_PAUSE)]
 
 
 class Advertiser(NodeName):

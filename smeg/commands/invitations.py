@@ -5,12 +5,12 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 from smeg.argument_limits import LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberPermissions, RoleName
-from smeg.commands.values import Changed, InMesh, Value
+from smeg.commands.values import Changed, Constraints, InMesh
 
 TOKEN_HOURS = 24
 """How long a token is valid by default."""
-Prefixes = Annotated[list[str], Value("prefixes", example=["2001:db8:1::/48"])]
-Tags = Annotated[list[str], Value("tags", example=["server"])]
+Prefixes = Annotated[list[str], Constraints("prefixes", example=["2001:db8:1::/48"])]
+Tags = Annotated[list[str], Constraints("tags", example=["server"])]
 
 
 class AdmissionArguments(InMesh):
@@ -25,14 +25,14 @@ class AdmissionArguments(InMesh):
     ephemeral: NotRequired[bool]
     """Whether the new node leaves when its daemon is stopped, and is hidden when it has been offline for ten
     minutes."""
-    via: NotRequired[Annotated[list[str], Value(example=["mesh.example.org"])]]
+    via: NotRequired[Annotated[list[str], Constraints(example=["mesh.example.org"])]]
     """Up to four names or addresses, with or without a port, at which any peer may admit the new node."""
 
 
 class InviteRequest(AdmissionArguments):
-    uses: NotRequired[Annotated[int, Value(low=1, high=MAX_USES, example=1)]]
+    uses: NotRequired[Annotated[int, Constraints(low=1, high=MAX_USES, example=1)]]
     """How many nodes may join with the token. Default: 1."""
-    expires: NotRequired[Annotated[int, Value("duration", 1, LIFETIME, example=3600)]]
+    expires: NotRequired[Annotated[int, Constraints("duration", 1, LIFETIME, example=3600)]]
     """How long the token is valid. Default: a day."""
 
 
@@ -78,7 +78,7 @@ LIST_TOKENS = Command(
 
 
 class CancelTokenRequest(InMesh):
-    token: Annotated[str, Value("name", example="mfrggzdfmztw")]
+    token: Annotated[str, Constraints("name", example="mfrggzdfmztw")]
     """The id of the token, as the list of tokens shows it."""
 
 

@@ -7,7 +7,7 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.argument_limits import LIFETIME, MAX_OVERLAP
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NodeName, NodeText, ProblemRow, Value
+from smeg.commands.values import Changed, Constraints, DnsName, InMesh, MeshName, NodeName, NodeRef, ProblemRow
 
 MemberState = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
 Condition = Literal[MemberState, "unreachable"]
@@ -201,7 +201,7 @@ class DeviceRow(DnsName, Traffic):
 
 
 class MembersRequest(InMesh):
-    state: NotRequired[Annotated[list[MemberState], Value(high=5)]]
+    state: NotRequired[Annotated[list[MemberState], Constraints(high=5)]]
     """List only the members in these states."""
 
 
@@ -226,26 +226,26 @@ MEMBERS = Command(
 
 
 class IdentifyRequest(InMesh):
-    node: NodeText
+    node: NodeRef
     devices: NotRequired[bool]
     """Whether `node` may also be the name of a device."""
 
 
-class Identified(TypedDict):
+class IdPrefixMatch(TypedDict):
     by_prefix: NodeName | None
     """The node whose id starts with the given text, if the text matched only as an id prefix. Null for a name."""
 
 
 IDENTIFY = Command(
-    "identify", IdentifyRequest, Identified, "Whether a text matches a node only by id prefix.",
+    "identify", IdentifyRequest, IdPrefixMatch, "Whether a text matches a node only by id prefix.",
     actor="mesh",
 )  # fmt: skip
 
 
 class EvictRequest(InMesh):
-    node: NodeText
+    node: NodeRef
     """The name or id of a member, or the name or address of a device."""
-    reason: NotRequired[Annotated[str, Value(high=200, example="lost")]]
+    reason: NotRequired[Annotated[str, Constraints(high=200, example="lost")]]
     """The reason for the eviction, which every member can read."""
     with_guests: NotRequired[bool]
     """Also evict the members that the evicted node has admitted, directly or through others."""
@@ -280,9 +280,9 @@ EVICT = Command(
 
 
 class ForgetRequest(InMesh):
-    node: NotRequired[NodeText]
+    node: NotRequired[NodeRef]
     """The name or id of an offline member. Give either `node` or `dead_for`."""
-    dead_for: NotRequired[Annotated[int, Value("duration", 0, LIFETIME, example=604800)]]
+    dead_for: NotRequired[Annotated[int, Constraints("duration", 0, LIFETIME, example=604800)]]
     """Forget all members that have been offline for at least this time."""
     dry_run: NotRequired[bool]
     """List the members that would be forgotten, and change nothing."""
@@ -306,7 +306,7 @@ FORGET = Command(
 
 
 class EvictionProgressRequest(InMesh):
-    wireguard: Annotated[str, Value(high=64)]
+    wireguard: Annotated[str, Constraints(high=64)]
     """One of the `tunnels` in the answer to an eviction."""
 
 
@@ -319,7 +319,7 @@ class EvictionProgress(TypedDict):
     """The members whose release cannot report whether they still have the tunnel."""
 
 
-EVICTED = Command(
+EVICTION_PROGRESS = Command(
     "evicted", EvictionProgressRequest, EvictionProgress,
     "The members that have removed their tunnel to an evicted node. Poll this until `waiting` is empty.",
     actor="paths", http=Http("GET /meshes/{mesh}/evictions"),
@@ -327,7 +327,7 @@ EVICTED = Command(
 
 
 class RotateKeyRequest(InMesh):
-    overlap: NotRequired[Annotated[int, Value("duration", 0, MAX_OVERLAP, example=86400)]]
+    overlap: NotRequired[Annotated[int, Constraints("duration", 0, MAX_OVERLAP, example=86400)]]
     """How long the old address keeps working beside the new address. Default: a day."""
     end_old: NotRequired[bool]
     """Make no new key. Instead, end the overlap of an earlier change of keys now."""

@@ -7,7 +7,7 @@ rolled back unless an admin confirms them in time.
 from typing import NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NoArguments, NodeName, NodeText, ProblemRow
+from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NoArguments, NodeName, NodeRef, ProblemRow
 
 
 class MeshRow(MeshName, DnsName):
@@ -124,7 +124,7 @@ ACCEPT_LOSS = Command(
 
 
 class LossesRequest(InMesh):
-    node: NotRequired[NodeText | None]
+    node: NotRequired[NodeRef | None]
     """The member that would be evicted. Without it, the answer is about this node leaving the mesh."""
 
 

@@ -7,10 +7,10 @@ A "site" is the name of a shared subnet's location, which tells overlapping subn
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, InMesh, MeshName, ProblemRow, Value
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName, ProblemRow
 
-NameText = Annotated[str, Value(low=1, high=256, example="wiki")]
-DomainText = Annotated[str, Value(low=1, high=256, example="office.lan")]
+NameText = Annotated[str, Constraints(low=1, high=256, example="wiki")]
+DomainText = Annotated[str, Constraints(low=1, high=256, example="office.lan")]
 NameState = Literal[
     "active", "not-accepted", "needs-dns", "not-served", "no-target", "endpoint", "not-found", "unchecked"
 ]
@@ -70,9 +70,9 @@ class DomainArguments(TypedDict):
 
 
 class TargetArguments(InMesh):
-    target: Annotated[str, Value("name", example="web")]
+    target: Annotated[str, Constraints("name", example="web")]
     """A member, or the IPv4 address of a machine in a shared subnet. A DNS server may end in `:PORT`."""
-    site: NotRequired[Annotated[str, Value("label", example="office")] | None]
+    site: NotRequired[Annotated[str, Constraints("label", example="office")] | None]
     """The site of the target machine. It is needed if several sites have the same address. For a DNS server that is
     a member, it is the site whose addresses are in the answers."""
     replace: NotRequired[bool]
@@ -84,7 +84,7 @@ class AddRecordRequest(RecordArguments, TargetArguments):
 
 
 class ForwardDomainRequest(DomainArguments, TargetArguments):
-    second: NotRequired[Annotated[str, Value("name", example="192.168.1.2")] | None]
+    second: NotRequired[Annotated[str, Constraints("name", example="192.168.1.2")] | None]
     """A second DNS server, which is asked if the first does not answer."""
 
 

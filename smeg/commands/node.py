@@ -4,7 +4,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.meshes import MeshRow
-from smeg.commands.values import Changed, InAnyMesh, NoArguments, ProblemRow, Value
+from smeg.commands.values import Changed, Constraints, InAnyMesh, NoArguments, ProblemRow
 
 
 class ActorRow(TypedDict):
@@ -106,9 +106,9 @@ METRICS = Command(
 class EventsRequest(InAnyMesh):
     last: NotRequired[int]
     """The number of past events to begin with, if there is no `since`."""
-    run: NotRequired[Annotated[str, Value(high=64)] | None]
+    run: NotRequired[Annotated[str, Constraints(high=64)] | None]
     """The value of `run` in an earlier answer. It shows whether the daemon has restarted since then."""
-    since: NotRequired[Annotated[int, Value(low=0, high=2**53)] | None]
+    since: NotRequired[Annotated[int, Constraints(low=0, high=2**53)] | None]
     """The number of the first event to return. Give the value of `next` in an earlier answer."""
 
 
@@ -154,7 +154,7 @@ RELOAD = Command(
 
 
 class RenameRequest(TypedDict):
-    name: Annotated[str, Value("label", example="berlin")]
+    name: Annotated[str, Constraints("label", example="berlin")]
 
 
 class Renamed(Changed):

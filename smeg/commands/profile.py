@@ -4,9 +4,9 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberProfile
-from smeg.commands.values import Changed, InMesh, Value
+from smeg.commands.values import Changed, Constraints, InMesh
 
-ServiceName = Annotated[str, Value("service", example="http")]
+ServiceName = Annotated[str, Constraints("service", example="http")]
 ServiceProtocol = Literal["tcp", "udp"]
 
 
@@ -15,7 +15,7 @@ class ChangedProfile(MemberProfile, Changed):
 
 
 class AliasRequest(InMesh):
-    alias: Annotated[str, Value("alias", example="web")]
+    alias: Annotated[str, Constraints("alias", example="web")]
     """A second name of this node. An empty text removes the alias."""
 
 
@@ -32,7 +32,7 @@ PUT_ALIAS = Command(
 
 
 class DescriptionRequest(InMesh):
-    description: Annotated[str, Value("description", example="the shop's front end")]
+    description: Annotated[str, Constraints("description", example="the shop's front end")]
     """One line of text. An empty text removes the description."""
 
 
@@ -44,10 +44,10 @@ PUT_DESCRIPTION = Command(
 
 class OwnService(TypedDict):
     name: ServiceName
-    port: Annotated[int, Value(low=1, high=65535, example=443)]
+    port: Annotated[int, Constraints(low=1, high=65535, example=443)]
     protocol: NotRequired[ServiceProtocol]
     """The protocol of the service. Default: `tcp`."""
-    text: NotRequired[Annotated[list[str], Value("texts", example=["path=/"])]]
+    text: NotRequired[Annotated[list[str], Constraints("texts", example=["path=/"])]]
     """The attributes of the service in DNS, each written as `key=value`."""
 
 

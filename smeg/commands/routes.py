@@ -4,7 +4,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import PathFields
-from smeg.commands.values import DnsName, InAnyMesh, InMesh, MeshName, NodeText, Value
+from smeg.commands.values import Constraints, DnsName, InAnyMesh, InMesh, MeshName, NodeRef
 
 
 class RouteRow(TypedDict):
@@ -44,7 +44,7 @@ ROUTES = Command(
 
 
 class PlanRequest(InMesh):
-    without: NotRequired[Annotated[list[NodeText], Value(high=64)]]
+    without: NotRequired[Annotated[list[NodeRef], Constraints(high=64)]]
     """Show only what would change if these members failed."""
 
 
@@ -86,7 +86,7 @@ PLAN = Command(
 
 
 class TraceRequest(TypedDict):
-    destination: NodeText
+    destination: NodeRef
     """The name or id of a member, or an address."""
 
 

@@ -7,10 +7,10 @@ overridden by another admin's concurrent change.
 from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, Value
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeName, NodeRef
 
-LONGEST_TRIAL_SECONDS = 24 * 3600
-LAST_VERSION = 10**15 - 1
+MAX_TRIAL_SECONDS = 24 * 3600
+MAX_RULES_VERSION = 10**15 - 1
 """The highest version that the comment `# version:` in a rules file may name."""
 
 
@@ -66,16 +66,16 @@ RULES = Command(
 
 
 class RulesText(InMesh):
-    text: Annotated[str, Value("rules", example="allow: [{from: all, to: all}]")]
+    text: Annotated[str, Constraints("rules", example="allow: [{from: all, to: all}]")]
     """The rules in YAML."""
 
 
 class CheckRulesRequest(RulesText):
-    client: NotRequired[Annotated[str, Value(high=64, example="10.77.0.1")] | None]
+    client: NotRequired[Annotated[str, Constraints(high=64, example="10.77.0.1")] | None]
     """The source address of an open TCP connection to this node. See `ends_connection` in the answer."""
-    server: NotRequired[Annotated[str, Value(high=64, example="10.77.0.2")] | None]
+    server: NotRequired[Annotated[str, Constraints(high=64, example="10.77.0.2")] | None]
     """The destination address of that connection."""
-    port: NotRequired[Annotated[int, Value(low=1, high=65535, example=22)] | None]
+    port: NotRequired[Annotated[int, Constraints(low=1, high=65535, example=22)] | None]
     """The destination port of that connection."""
 
 
@@ -111,7 +111,7 @@ RULES_CHECK = Command(
 
 
 class ProposedRules(RulesText):
-    version: NotRequired[Annotated[int, Value(low=0, high=LAST_VERSION, example=1)] | None]
+    version: NotRequired[Annotated[int, Constraints(low=0, high=MAX_RULES_VERSION, example=1)] | None]
     """The version on which the new rules are based. Default: the version in the text's comment `# version:`."""
     strict: NotRequired[bool]
     """Refuse the rules after any change since that version. Otherwise only another admin's change is a reason."""
@@ -120,7 +120,7 @@ class ProposedRules(RulesText):
 
 
 class ApplyRulesRequest(ProposedRules):
-    trial: NotRequired[Annotated[int, Value("duration", 0, LONGEST_TRIAL_SECONDS)] | None]
+    trial: NotRequired[Annotated[int, Constraints("duration", 0, MAX_TRIAL_SECONDS)] | None]
     """Roll back after this time, unless an admin confirms the new rules."""
     meshes: NotRequired[dict[str, str]]
     """The names of this node's meshes by id, which rules may name. The Node actor adds them."""
@@ -156,11 +156,11 @@ RULES_REMOVE = Command(
 
 
 class Connection(TypedDict):
-    destination: NodeText
+    destination: NodeRef
     """The member or device that receives the connection."""
-    source: NotRequired[NodeText | None]
+    source: NotRequired[NodeRef | None]
     """The member or device that opens the connection. Default: this node."""
-    port: NotRequired[Annotated[str, Value(high=40, example="443")] | None]
+    port: NotRequired[Annotated[str, Constraints(high=40, example="443")] | None]
     """The port or service to ask about, such as `443`, `53/udp` or `ssh`."""
 
 

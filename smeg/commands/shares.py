@@ -7,9 +7,9 @@ from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command
 from smeg.commands.exits import ADVERTISE_TIMEOUT_SECONDS, Advertiser
-from smeg.commands.values import Changed, InMesh, MeshName, Value
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName
 
-NetworkText = Annotated[str, Value("network", example="192.168.1.0/24")]
+NetworkText = Annotated[str, Constraints("network", example="192.168.1.0/24")]
 
 
 class ShareRow(Advertiser):

@@ -1,4 +1,5 @@
-"""Defines the request and response types that several commands share, and `Value`, an annotation for validation."""
+"""Defines the request and response types that several commands share, and `Constraints`, an annotation for
+validation."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -6,18 +7,18 @@ from smeg.errors import Problem
 
 SHORT_ID_LENGTH = 12
 """How many characters of an id users see. The daemon accepts any unique prefix of an id."""
-Notation = Literal[
+ValueFormat = Literal[
     "", "plain", "duration", "name", "label", "alias", "description", "service", "texts", "tags", "prefixes", "network",
     "range", "range or none", "addresses", "invitation", "rules", "typed label",
 ]  # fmt: skip
-"""Selects the parser with which the REST API reads a value. See `smeg/api/notations.py`."""
+"""Selects the parser with which the REST API reads a value. See `smeg/api/request_types.py`."""
 
 
-class Value:
+class Constraints:
     """Metadata for `Annotated`. `low` and `high` bound a number or, in the REST API, the length of a string or list."""
 
     def __init__(
-        self, notation: Notation = "", low: int | None = None, high: int | None = None, example: object = None
+        self, notation: ValueFormat = "", low: int | None = None, high: int | None = None, example: object = None
     ) -> None:
         self.notation = notation
         self.low = low
@@ -25,8 +26,8 @@ class Value:
         self.example = example
 
 
-MeshText = Annotated[str, Value("name", example="paris")]
-NodeText = Annotated[str, Value("name", example="tokyo")]
+MeshRef = Annotated[str, Constraints("name", example="paris")]
+NodeRef = Annotated[str, Constraints("name", example="tokyo")]
 
 
 class NoArguments(TypedDict):
@@ -34,12 +35,12 @@ class NoArguments(TypedDict):
 
 
 class InMesh(TypedDict):
-    mesh: MeshText
+    mesh: MeshRef
     """The name of the mesh, its id, or a unique prefix of its id."""
 
 
 class InAnyMesh(TypedDict):
-    mesh: NotRequired[MeshText | None]
+    mesh: NotRequired[MeshRef | None]
     """The name or id of the only mesh to show. Default: all meshes."""
 
 

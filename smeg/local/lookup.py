@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
 from ipaddress import IPv6Address, ip_address
 
-from smeg.commands.members import IDENTIFY, Identified, IdentifyRequest
+from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -73,7 +73,7 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
 
 
 @handles(IDENTIFY)
-def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[Identified]:
+def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefixMatch]:
     directory, text = context.directory, arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
     if isinstance(node, tuple) or node == directory.own or _has_name(directory, node, text):

@@ -17,7 +17,7 @@ from smeg.config.keys import KEYS
 from smeg.edges.system.commands import run
 from smeg.errors import SmegError
 from smeg.steps.configuring import load_config
-from smeg.steps.doctor import checkup
+from smeg.steps.doctor import run_checks
 
 LAST_LINES = 300
 """How many events and lines of the log are included."""
@@ -39,7 +39,7 @@ def bug_report(ask: Ask, config_file: Path | None, log_command: Sequence[str]) -
         ("versions", f"smeg-cli {__version__}, Python {platform.python_version()}, {platform.platform()}"),
         ("configuration", _as_json(partial(_configuration, config_file))),
         *_from_daemon(ask),
-        ("doctor", _as_json(partial(checkup, ask, config_file))),
+        ("doctor", _as_json(partial(run_checks, ask, config_file))),
         *((command, _output(command.split())) for command in _COMMANDS),
         ("log", _output(log_command)),
     ]

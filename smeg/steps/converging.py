@@ -5,7 +5,7 @@ from __future__ import annotations
 from smeg.commands.meshes import Convergence
 
 CONVERGE_INTERVAL_SECONDS = 0.25
-STABLE_ANSWERS = 4
+STABLE_RESPONSES = 4
 """The number of equal responses in a row that is required, because a very recent change may not show in the first."""
 
 
@@ -14,8 +14,8 @@ class ConvergenceCheck:
         self._equal_answers = 0
         self._digest: str | None = None
 
-    def record_answer(self, answer: Convergence) -> bool:
-        """Count a response. Returns True once `STABLE_ANSWERS` in a row report convergence on the same digest."""
+    def record_response(self, answer: Convergence) -> bool:
+        """Count a response. Returns True once `STABLE_RESPONSES` in a row report convergence on the same digest."""
         if answer.get("converged") is not True:
             self._equal_answers = 0
         elif answer.get("digest") == self._digest:
@@ -23,4 +23,4 @@ class ConvergenceCheck:
         else:
             self._equal_answers = 1
         self._digest = answer.get("digest")
-        return self._equal_answers >= STABLE_ANSWERS
+        return self._equal_answers >= STABLE_RESPONSES

@@ -9,7 +9,7 @@ from unicodedata import normalize
 from smeg.dns_labels import readable
 
 MAX_TUNNEL_NAME = 15
-SPARE_SUFFIX = "-spare"
+BACKUP_SUFFIX = "-spare"
 _ACCEPTED = re.compile(rf"[A-Za-z0-9_=+.-]{{1,{MAX_TUNNEL_NAME}}}\.conf")
 _RESERVED_BY_WINDOWS = re.compile(r"(con|prn|aux|nul|com[1-9]|lpt[1-9])\.", re.IGNORECASE)
 

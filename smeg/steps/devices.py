@@ -16,7 +16,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.devices import (
     ADD_DEVICE,
     ADD_STATIC,
-    DELETE_STATIC,
+    DELETE_DEVICE,
     DEVICE_HOST,
     DEVICE_TEMPLATE,
     LIST_DEVICES,
@@ -44,7 +44,7 @@ from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import device_key, proof
 from smeg.model.routes.load_balancing import part_of
 from smeg.steps.configuring import load_config
-from smeg.steps.device_file_names import SPARE_SUFFIX, file_name
+from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
 
@@ -160,7 +160,7 @@ def new_device(
 def _roll_back(ask: Ask, mesh: str, name: str, wireguard: str) -> None:
     """Remove a new device, unless somebody else has removed or renewed it meanwhile."""
     try:
-        ask(DELETE_STATIC({"mesh": mesh, "name": name, "wireguard": wireguard}))
+        ask(DELETE_DEVICE({"mesh": mesh, "name": name, "wireguard": wireguard}))
     except SmegError as error:
         if error.problem.code not in ("unknown-static", "device-changed"):
             raise
@@ -249,7 +249,7 @@ def _files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFi
     }
     if spare := added.get("spare", plan.device.get("spare")):
         endpoint = best_endpoint(map(parse_endpoint, spare["endpoints"]))
-        files["spare"], files["spare_file_name"] = spare["name"], file_name(name, SPARE_SUFFIX)
+        files["spare"], files["spare_file_name"] = spare["name"], file_name(name, BACKUP_SUFFIX)
         files["spare_configuration"] = file.text(spare["name"], spare["wireguard"], spare["address"], endpoint)
     return files
 
@@ -308,7 +308,7 @@ def _zones(template: FileTemplate) -> tuple[str, ...]:
 def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """None if this node has no such device."""
     try:
-        deleted = ask(DELETE_STATIC({"mesh": mesh, "name": name}))
+        deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
         return {"name": deleted["name"], "evicted": False, "changed": deleted["changed"]}
     except SmegError as error:
         if error.problem.code not in ("unknown-static", "static-needs-peer"):

@@ -63,7 +63,7 @@ def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
     return "; ".join(lan_only_warning(name, members, _config_or_defaults(None)[0]) or ())
 
 
-def active_firewall(commands: list[str]) -> tuple[str, str]:
+def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
     """The name of the firewall that these commands change, and advice on making the changes persistent."""
     firewall_of = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
     programs = (command.partition(" ")[0].removesuffix("-legacy") for command in commands)
@@ -71,7 +71,7 @@ def active_firewall(commands: list[str]) -> tuple[str, str]:
     return " and ".join(names), "; ".join(HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST)
 
 
-def checkup(ask: Ask, config_file: Path | None) -> Checkup:
+def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
     """The results of all checks, and whether none of them found an error."""
     config, errors = _config_or_defaults(config_file)
     found = [Finding("config", State.WRONG, message, hint) for message, hint in errors]

@@ -47,7 +47,7 @@ def use_exit(
     ask: Ask, node: str | None, or_direct: bool, local_names: bool = False, seconds: float = EXIT_CHECK_SECONDS
 ) -> UsedExits:
     """Use the exit node `node`, or any if it is None, and wait up to `seconds` for it to work. `or_direct` turns off
-    the kill switch, and `local_names` keeps using the LAN's DNS server. Raises `LocalError`."""
+    the kill switch, and `loopback_names` keeps using the LAN's DNS server. Raises `LocalError`."""
     exit_list = ask(EXITS({}))
     check_not_withdrawn(exit_list, node)
     chosen = _matching_exits(exit_list, node)
@@ -132,7 +132,7 @@ def pause_exit(ask: Ask, seconds: int) -> ExitList:
     return ask(EXITS({}))
 
 
-def offer_exit(ask: Ask) -> bool:
+def advertise_exit(ask: Ask) -> bool:
     """Make this node an exit node in all meshes that allow it. Returns whether anything has changed. Raises
     `LocalError` if no mesh allows it, or if it would form a loop."""
     exit_list = ask(EXITS({}))

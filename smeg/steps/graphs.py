@@ -15,8 +15,8 @@ from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.routes import ROUTES
 from smeg.errors import LocalError
 
-TEXTS = ("dot", "mermaid")
-PICTURES = ("svg", "png")
+TEXT_FORMATS = ("dot", "mermaid")
+IMAGE_FORMATS = ("svg", "png")
 _GRAPHVIZ_TIMEOUT_SECONDS = 300.0
 _FORCE_LAYOUT = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
 """The options of Graphviz for large graphs. 3,000 nodes take five seconds."""
@@ -70,9 +70,9 @@ def graph_fields(graph: Graph) -> GraphFields:
 
 
 def render(graph: Graph, kind: str) -> bytes:
-    """The graph in one of `TEXTS` or `PICTURES`. Raises `LocalError`."""
+    """The graph in one of `TEXT_FORMATS` or `IMAGE_FORMATS`. Raises `LocalError`."""
     text = mermaid(graph) if kind == "mermaid" else dot(graph)
-    return text.encode() if kind in TEXTS else draw(text, kind, len(graph.nodes))
+    return text.encode() if kind in TEXT_FORMATS else draw(text, kind, len(graph.nodes))
 
 
 def draw(text: str, kind: str, nodes: int) -> bytes:

@@ -85,7 +85,7 @@ def private_address_note(ask: Ask, code: Code) -> str:
     )
 
 
-def tokens_of(ask: Ask, mesh: str, everything: bool) -> Tokens:
+def fetch_tokens(ask: Ask, mesh: str, everything: bool) -> Tokens:
     """The daemon's response to `list-tokens`: all tokens, or only the valid ones."""
     result = ask(LIST_TOKENS({"mesh": mesh}))
     rows = [row for row in result.get("tokens", []) if everything or row.get("state") == "valid"]

@@ -16,8 +16,8 @@ NO_IPV4 = "none"
 
 
 def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
-    """Give all members IPv4 addresses. `net` and the result are as in `sign_ipv4_range`. Raises `LocalError`."""
-    signed = sign_ipv4_range(ask, mesh, net)
+    """Give all members IPv4 addresses. `net` and the result are as in `sign_ipv4_network`. Raises `LocalError`."""
+    signed = sign_ipv4_network(ask, mesh, net)
     if signed["range"]:
         return signed
     if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
@@ -27,13 +27,13 @@ def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
 
 
 def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
-    """Undo `enable_ipv4`. The result is as in `sign_ipv4_range`. Raises `LocalError`."""
-    signed = sign_ipv4_range(ask, mesh, NO_IPV4)
+    """Undo `enable_ipv4`. The result is as in `sign_ipv4_network`. Raises `LocalError`."""
+    signed = sign_ipv4_network(ask, mesh, NO_IPV4)
     withdrawal = ask(IPV4({"on": False}))
     return {**signed, "changed": withdrawal.get("changed", True) or signed["changed"]}
 
 
-def sign_ipv4_range(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
+def sign_ipv4_network(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
     """Sign the IPv4 network of a mesh: `net`, `NO_IPV4`, or the mesh's present network if `net` is empty.
 
     On a node that is not an admin, this raises `LocalError` if `net` is a network, and else returns an empty `range`.

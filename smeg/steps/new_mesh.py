@@ -7,7 +7,7 @@ from smeg.commands.meshes import NEW_MESH, JoinedMesh
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import derived_network, free_mesh_network
-from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_range
+from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_network
 
 
 def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
@@ -20,7 +20,7 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
         return created
     mesh_id = created["mesh"]["id"]
     try:
-        sign_ipv4_range(ask, mesh_id, ipv4 or _unused_range(mesh_id))
+        sign_ipv4_network(ask, mesh_id, ipv4 or _unused_range(mesh_id))
     except LocalError as error:
         # A daemon of release 0.1 or 1.1 has no IPv4, but it has created the mesh.
         if ipv4 or error.problem.code != "unknown-command":

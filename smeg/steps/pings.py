@@ -32,7 +32,7 @@ class Pinged(Trace, PingSummary):
     pass
 
 
-def ping_along(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
+def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     """Ping the destination of a `why` response `count` times, and add the statistics. With `ask`, the notes say if the
     access rules block the pings. Raises `LocalError`: `no-ping`, `not-reached`."""
     done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())

@@ -25,7 +25,7 @@ _ECHO_SECONDS = 2.0
 _NO_SINGLE_MACHINE = ("unknown-node", "ambiguous-node", "bad-argument")
 
 
-class Attempt(TypedDict):
+class ConnectAttempt(TypedDict):
     address: str
     port: int
     result: Literal["answers", "refused", "no answer", "failed"]
@@ -34,7 +34,7 @@ class Attempt(TypedDict):
 
 
 class PortProbeResult(Allowed):
-    tried: list[Attempt]
+    tried: list[ConnectAttempt]
     """One attempt for each address of the destination. Empty if nothing was sent."""
     problem: str
     """Why packets do not reach the destination through the mesh, regardless of the access rules."""
@@ -90,8 +90,8 @@ def _single_tcp_port(text: str) -> int | None:
     return tcp[0].first if len(tcp) == 1 and tcp[0].first == tcp[0].last else None
 
 
-def _attempt(address: str, port: int) -> Attempt:
-    attempt = Attempt(address=address, port=port, result="answers", error="")
+def _attempt(address: str, port: int) -> ConnectAttempt:
+    attempt = ConnectAttempt(address=address, port=port, result="answers", error="")
     try:
         socket.create_connection((address, port), CONNECT_SECONDS).close()
     except ConnectionRefusedError:
@@ -103,7 +103,7 @@ def _attempt(address: str, port: int) -> Attempt:
     return attempt
 
 
-def _hint(verdict: Allowed, attempts: Sequence[Attempt], is_member: bool) -> str:
+def _hint(verdict: Allowed, attempts: Sequence[ConnectAttempt], is_member: bool) -> str:
     """The possible causes if at least one attempt has failed. The sender cannot tell them apart."""
     target = verdict["to"] if is_member else attempts[0]["address"]
     results = {each["result"] for each in attempts}

@@ -54,18 +54,18 @@ def share_network(
     net: str,
     site: str | None,
     translate: bool,
-    also_as: str,
+    mapped_subnet: str,
     both_ways: bool = False,
     warn: Callable[[Sequence[Problem], bool], None] = lambda warnings, is_new: None,
 ) -> SharedNetwork:
     """Share a subnet in all meshes that allow it. Raises `LocalError`.
 
-    `site` tells equal subnets at different locations apart, `translate` turns on source NAT, `also_as` is a mapped
-    subnet (1:1 NAT), and `both_ways` lets the subnet's hosts open connections into the mesh.
+    `site` tells equal subnets at different locations apart, `translate` turns on source NAT, `mapped_subnet` is a
+    mapped subnet (1:1 NAT), and `both_ways` lets the subnet's hosts open connections into the mesh.
 
     Before anything is changed, `warn` gets the warnings, and whether the share is new. It may raise to abort.
     """
-    networks = [net, also_as] if also_as else [net]
+    networks = [net, mapped_subnet] if mapped_subnet else [net]
     existing = ask(SHARES({"networks": networks}))
     status = ask(STATUS({}))
     own = str(status["node"])
@@ -77,8 +77,8 @@ def share_network(
             message = f"another node called {site_label} already shares {net}"
             hint = f"if it is the same network, add `--site {site_label}`; otherwise, choose another site"
             raise LocalError("site-unclear", message, hint)
-        if not is_same_network and also_as and also_as in (row["network"], row["range"]):
-            message = f"{also_as} already leads to {row['network']} at {row['site'] or row['name']}"
+        if not is_same_network and mapped_subnet and mapped_subnet in (row["network"], row["range"]):
+            message = f"{mapped_subnet} already leads to {row['network']} at {row['site'] or row['name']}"
             raise LocalError("range-taken", message, "choose other addresses with --as")
     present = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
@@ -87,12 +87,20 @@ def share_network(
     warn(warnings, site_label not in sites)
     expected = _obtain_permission(ask, meshes, own, networks)
     saved = ask(
-        SHARE({"network": net, "site": site_label, "translated": translate, "range": also_as, "both_ways": both_ways})
+        SHARE(
+            {
+                "network": net,
+                "site": site_label,
+                "translated": translate,
+                "range": mapped_subnet,
+                "both_ways": both_ways,
+            }
+        )
     )
     changed = saved.get("changed", True) or not all(row["may_share"] for row in expected)
     # Match the options too, because the row of an earlier `share` may still be listed. IPv6 rows have no site.
     details = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
-    details |= {"both_ways": both_ways} | ({"range": also_as} if also_as else {})
+    details |= {"both_ways": both_ways} | ({"range": mapped_subnet} if mapped_subnet else {})
     rows, withheld = _await_rows(ask, {"node": own, "network": net, **details}, len(expected))
     problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else []
     published = [mesh for mesh in expected if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]

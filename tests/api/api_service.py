@@ -23,7 +23,7 @@ import smeg
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.api.guard import AccessPolicy, Guard
-from smeg.api.main import known_hosts, local_names
+from smeg.api.main import allowed_hosts, loopback_names
 from smeg.api.mesh_access import MeshAccess
 from smeg.api.mesh_listeners import MeshListeners
 from smeg.api.serving import listen, make_server
@@ -101,7 +101,7 @@ def api_service(socket: Path, sign_ins: SignIns | None = None) -> Iterator[Servi
     log, logger = BufferingHandler(capacity=10_000), logging.getLogger("uvicorn.error")
     with listen("127.0.0.1", 0) as listening:
         port = listening.getsockname()[1]
-        policy = AccessPolicy(known_hosts("127.0.0.1", port, ()), Secret(token.encode()), local_names("127.0.0.1"))
+        policy = AccessPolicy(allowed_hosts("127.0.0.1", port, ()), Secret(token.encode()), loopback_names("127.0.0.1"))
         daemon = Daemon(socket, 10 * PATIENCE)
         access = sign_ins and MeshAccess(daemon, sign_ins, MeshListeners(port), lambda problem: None)
         server = make_server(Guard(make_app(daemon, access), policy, access))

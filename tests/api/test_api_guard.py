@@ -20,7 +20,7 @@ from hypothesis import strategies as st
 from starlette.datastructures import Headers
 
 from smeg.api.guard import MAX_BODY, REJECTED_BURST, AccessPolicy, check_body, check_request
-from smeg.api.main import known_hosts, local_names
+from smeg.api.main import allowed_hosts, loopback_names
 from smeg.api.serving import MAX_CONNECTIONS
 from smeg.documents.keys import Secret
 from tests.api.api_service import Service, api_program, api_service
@@ -29,7 +29,7 @@ from tests.helpers.nodes import PATIENCE
 
 TOKEN = "t" * 43
 POLICY = AccessPolicy(
-    known_hosts("127.0.0.1", 51880, ("mesh.example",)), Secret(TOKEN.encode()), local_names("127.0.0.1")
+    allowed_hosts("127.0.0.1", 51880, ("mesh.example",)), Secret(TOKEN.encode()), loopback_names("127.0.0.1")
 )
 GOOD = [("host", "localhost:51880"), ("authorization", f"Bearer {TOKEN}")]
 PATH = "/api/v2/meshes"
@@ -66,7 +66,7 @@ def test_a_tunnel_may_end_at_any_port_of_the_visitors_machine() -> None:
         asked = [("host", host), *without("host")]
         assert verdict([*asked, ("origin", f"http://{host}"), ("sec-fetch-site", "same-origin")]) == "passes"
         assert verdict([*asked, ("origin", "http://localhost:3000")]) == "foreign-origin"
-    assert local_names("fd00::1") == frozenset()
+    assert loopback_names("fd00::1") == frozenset()
 
 
 def test_no_host_and_two_hosts_are_refused() -> None:

@@ -6,7 +6,7 @@ from smeg.dns_labels import label
 from smeg.edges.device_host import search_domains
 from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions
-from smeg.steps.device_file_names import SPARE_SUFFIX, file_name, is_valid_file_name
+from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name, is_valid_file_name
 from smeg.steps.device_plan import plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
 
@@ -136,7 +136,7 @@ def test_only_plain_domains_of_the_last_search_line_are_copied(tmp_path):
 
 def test_files_get_different_names_that_the_apps_accept():
     names = ("phone", "aux", "Jürgens-Handy", "jurgens-handy", "手机", "phone-of-the-family-1", "phone-of-the-family-2")
-    files = [file_name(label(name), suffix) for name in names for suffix in ("", SPARE_SUFFIX)]
+    files = [file_name(label(name), suffix) for name in names for suffix in ("", BACKUP_SUFFIX)]
     assert files[:2] == ["phone.conf", "phone-spare.conf"]
     assert len(set(filter(is_valid_file_name, files)) - {"aux.conf"}) == len(files)
 

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from smeg.cli.sudo import with_sudo_in_text
-from smeg.steps.doctor import active_firewall
+from smeg.steps.doctor import firewall_of_commands
 
 ROOT, USER = 0, 1000
 FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"
@@ -52,6 +52,6 @@ def test_sudo_is_added_where_this_user_needs_it(
 
 
 def test_a_firewall_has_its_usual_name_and_a_hint_if_rules_do_not_persist() -> None:
-    assert active_firewall(["ufw allow 51800/tcp", "ufw allow 51820/udp"]) == ("ufw", "")
-    name, kept = active_firewall(["ip6tables-legacy -I INPUT -j ACCEPT", "iptables -I INPUT -j ACCEPT"])
+    assert firewall_of_commands(["ufw allow 51800/tcp", "ufw allow 51820/udp"]) == ("ufw", "")
+    name, kept = firewall_of_commands(["ip6tables-legacy -I INPUT -j ACCEPT", "iptables -I INPUT -j ACCEPT"])
     assert (name, kept.partition(",")[0]) == ("iptables", "to keep the firewall rules")

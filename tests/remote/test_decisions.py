@@ -78,7 +78,7 @@ def test_a_file_that_is_no_package_is_refused(tmp_path: Path) -> None:
 
 def test_an_installation_by_pip_has_nothing_to_send() -> None:
     with closing(Builds([])) as builds, pytest.raises(LocalError, match=r"make install.*make release.*--package"):
-        builds.for_processor("x86_64")
+        builds.for_architecture("x86_64")
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_the_sources_are_sent_only_where_no_self_contained_build_fits(
     (tmp_path / "own").mkdir()
     install_here(monkeypatch, tmp_path / "own", self_contained=self_contained)
     with closing(Builds([package(tmp_path / "arm.tar.gz", replace(NEW, processor="aarch64").text())])) as builds:
-        assert builds.for_processor(processor, unfit).path.name == sent
+        assert builds.for_architecture(processor, unfit).path.name == sent
 
 
 def test_sources_replace_a_self_contained_installation_only_when_asked(

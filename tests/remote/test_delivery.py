@@ -15,7 +15,7 @@ from smeg.replacing import replace
 from smeg.steps.remote import delivery
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import RemoteMachine
-from smeg.steps.remote.newcomer import Newcomer
+from smeg.steps.remote.new_machine import NewMachine
 from tests.remote.samples import OLD, info, install_here
 
 _SSH = '#!/bin/sh\nfor command; do :; done\necho "Welcome ..."\nexec sh -c "$command"\n'
@@ -41,7 +41,7 @@ def prepare(connection, monkeypatch, tmp_path):
             install_here(monkeypatch, tmp_path, self_contained=False, script=script)
             machine = RemoteMachine(connection)
             machine.info = info(replace(OLD, processor=processor))
-            return delivery.Delivery(machine, resources.enter_context(closing(Builds([]))), progress)
+            return delivery.BuildStager(machine, resources.enter_context(closing(Builds([]))), progress)
 
         yield make
     assert [each for each in (tmp_path / "uploads").read_text().split() if Path(each).exists()] == []
@@ -140,5 +140,5 @@ def test_a_machine_without_ipv6_is_refused_even_if_it_has_smegmesh(connection):
     machine = RemoteMachine(connection)
     machine.info = info(ipv6="off")
     with closing(Builds([])) as builds, pytest.raises(LocalError, match="IPv6 is turned off") as raised:
-        Newcomer(machine, builds, print)
+        NewMachine(machine, builds, print)
     assert raised.value.problem.hint.startswith("on that machine: run `sysctl ")

@@ -57,7 +57,7 @@ class World:
         address = str(overlay_address(MESH, KEY))
         return {"members": [{"node": NODE, "state": "alive", "address": address, "wireguard": b64encode(KEY)}]}
 
-    def gets_echo(self, address):
+    def answers_ping(self, address):
         return True
 
     def become_root(self, ask_password):

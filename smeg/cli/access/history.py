@@ -26,7 +26,7 @@ from smeg.errors import LocalError
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.history import history_as_json
 
-KIND = "history"
+FILE_TYPE = "history"
 """The value of the field `smegmesh` in an exported file."""
 
 
@@ -63,7 +63,7 @@ def history(settings: CliSettings, mesh: str | None, target: Path | None, source
         result = settings.ask(HISTORY({"mesh": mesh, "documents": target is not None}))
     if target is not None:
         with new_file(target, PRIVATE) as write:
-            write(orjson.dumps({"smegmesh": KIND, "mesh": result.get("mesh"), "documents": result["documents"]}))
+            write(orjson.dumps({"smegmesh": FILE_TYPE, "mesh": result.get("mesh"), "documents": result["documents"]}))
         file_fields["file"] = str(target)
     without_documents = {name: value for name, value in result.items() if name != "documents"}
     settings.show({**without_documents, **file_fields}, lambda _: _show_history(result, file_fields))
@@ -74,7 +74,7 @@ def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
     """Verify a file's signatures up to the root key. Returns its history and the number of invalid documents."""
     try:
         content = orjson.loads(source.read_bytes())
-        if content["smegmesh"] != KIND:
+        if content["smegmesh"] != FILE_TYPE:
             raise ValueError
         mesh_id = str(content["mesh"])
         documents = [from_base64(text) for text in content["documents"]]

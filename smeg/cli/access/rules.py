@@ -23,7 +23,7 @@ from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.rules import (
-    LONGEST_TRIAL_SECONDS,
+    MAX_TRIAL_SECONDS,
     RULES,
     RULES_APPLY,
     RULES_CONFIRM,
@@ -59,7 +59,7 @@ allow:
 NO_RULES = "the mesh has no rules; all traffic is allowed"
 
 _trial_option = click.option(
-    "--confirm", "trial", type=Duration(LONGEST_TRIAL_SECONDS), metavar="TIME",
+    "--confirm", "trial", type=Duration(MAX_TRIAL_SECONDS), metavar="TIME",
     help="Roll back after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
 )  # fmt: skip
 

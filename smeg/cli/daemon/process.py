@@ -17,7 +17,7 @@ from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.steps.polling import poll_for
 
-NOT_AT_BOOT = "smeg-node will not start at boot on this machine: run this command again after every boot"
+NO_AUTOSTART_HINT = "smeg-node will not start at boot on this machine: run this command again after every boot"
 _START_TIMEOUT_SECONDS = 30.0
 
 

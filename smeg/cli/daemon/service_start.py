@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from smeg.cli.daemon.process import NOT_AT_BOOT, daemon_answers, ensure_running, require_root, restart_daemon
+from smeg.cli.daemon.process import NO_AUTOSTART_HINT, daemon_answers, ensure_running, require_root, restart_daemon
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.web import API_PORT
@@ -84,6 +84,6 @@ def serve_api(settings: CliSettings) -> dict[str, str]:
 def _show_installed(result: Mapping[str, Any]) -> None:
     report("done", "smeg-node is running" + (" and will start at boot" if result["at_boot"] else ""))
     if not result["at_boot"]:
-        report("hint", NOT_AT_BOOT)
+        report("hint", NO_AUTOSTART_HINT)
     if api := result.get("api"):
         report("done", f"smeg-api is running at {api['page']}, and its token is in {api['token_file']}")

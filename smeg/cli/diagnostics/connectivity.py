@@ -20,7 +20,7 @@ from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.underlay.pings import echoes
 from smeg.errors import LocalError
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
-from smeg.steps.pings import denial_of_ping, ping_along, ping_command
+from smeg.steps.pings import denial_of_ping, ping_command, ping_destination
 from smeg.steps.polling import poll_for
 
 MAX_PINGED = 8
@@ -50,7 +50,7 @@ def ping(settings: CliSettings, node: str, count: int) -> int:
             report("problem", denial.message)
             report("hint", denial.hint)
         return FAILED
-    result = ping_along(path, count, settings.ask)
+    result = ping_destination(path, count, settings.ask)
     settings.write(result)
     return 0 if result["received"] else FAILED
 
@@ -77,7 +77,7 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     check = ConvergenceCheck()
     for _ in poll_for(timeout, CONVERGE_INTERVAL_SECONDS):
         convergence = settings.ask(CONVERGE({"mesh": mesh}))
-        if check.record_answer(convergence) or not wait:
+        if check.record_response(convergence) or not wait:
             break
     else:
         names = names_of(convergence.get("lacking", [])) or "no member answers"

@@ -12,7 +12,7 @@ from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo_in_text
-from smeg.steps.doctor import Checkup, checkup
+from smeg.steps.doctor import Checkup, run_checks
 
 _COLOURS = {"good": "green", "warning": "yellow", "wrong": "red", "unknown": "blue"}
 
@@ -27,7 +27,7 @@ def doctor(settings: CliSettings, config_file: Path | None) -> int:
     how to fix what is wrong. It changes nothing, and works without smeg-node. As root it can check more. The exit
     status is 3 if something is wrong; warnings do not count.
     """
-    result = checkup(settings.ask, config_file)
+    result = run_checks(settings.ask, config_file)
     settings.show(result, _show_checks)
     return 0 if result["healthy"] else UNHEALTHY
 

@@ -18,7 +18,7 @@ from smeg.cli.output import name_and_id, names_of, short_id
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.members import EVICT, EVICTED, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
+from smeg.commands.members import EVICT, EVICTION_PROGRESS, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
 from smeg.commands.values import NodeName
 from smeg.steps.polling import poll_until
 
@@ -72,7 +72,7 @@ def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], sta
     progress = None
     for tunnel in tunnels:
         for _ in poll_until(deadline):
-            progress = settings.ask(EVICTED({"mesh": mesh, "wireguard": tunnel}))
+            progress = settings.ask(EVICTION_PROGRESS({"mesh": mesh, "wireguard": tunnel}))
             if not progress.get("waiting"):
                 break
         else:

@@ -24,7 +24,7 @@ from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.notation import duration_text
-from smeg.steps.inviting import CODE_SECONDS, new_code, new_token_with_id, private_address_note, tokens_of
+from smeg.steps.inviting import CODE_SECONDS, fetch_tokens, new_code, new_token_with_id, private_address_note
 
 
 @click.command()
@@ -135,7 +135,7 @@ def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
     Run this on the admin that created them: other nodes know only tokens that have been used. A short code is valid for
     ten minutes, but is listed for an hour.
     """
-    settings.show(tokens_of(settings.ask, mesh, everything), _show_tokens)
+    settings.show(fetch_tokens(settings.ask, mesh, everything), _show_tokens)
 
 
 def _show_tokens(result: Tokens) -> None:

@@ -15,7 +15,7 @@ from smeg.steps.removal_impact import removal_warnings
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
-PAUSE = 5.0
+CANCEL_WINDOW_SECONDS = 5.0
 """Seconds in which the user can cancel the command."""
 
 yes_option: Callable[[_F], _F] = click.option(
@@ -33,5 +33,5 @@ def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool
         report("warning", str(loss.get("message")))
         report("hint", str(loss.get("hint")))
     if losses and not yes and sys.stdin.isatty():
-        report("hint", f"press Ctrl-C within {PAUSE:g} seconds to cancel")
-        time.sleep(PAUSE)
+        report("hint", f"press Ctrl-C within {CANCEL_WINDOW_SECONDS:g} seconds to cancel")
+        time.sleep(CANCEL_WINDOW_SECONDS)

@@ -11,20 +11,20 @@ from smeg.cli.parameters import MESH, output_option
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import MACHINE_FORMATS, CliSettings
 from smeg.errors import LocalError
-from smeg.steps.graphs import PICTURES, TEXTS, fetch_graph, graph_fields, render
+from smeg.steps.graphs import IMAGE_FORMATS, TEXT_FORMATS, fetch_graph, graph_fields, render
 
 
 @click.command("get-graph")
 @click.argument("meshes", type=MESH, metavar="[MESH]...", nargs=-1)
 @output_option("Write to a file, not to standard output.")
-@partial(with_settings, formats=(*TEXTS, *PICTURES, *MACHINE_FORMATS))
+@partial(with_settings, formats=(*TEXT_FORMATS, *IMAGE_FORMATS, *MACHINE_FORMATS))
 def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | None) -> None:
     """Draw the meshes, their members, routes and services.
 
     Without --format, the extension of FILE decides: .svg, .png, .dot or .mmd. The default is dot. SVG and PNG need
     Graphviz. JSON and YAML list the nodes and edges.
     """
-    kind = settings.format if settings.format in (*TEXTS, *PICTURES) else _format_of(output)
+    kind = settings.format if settings.format in (*TEXT_FORMATS, *IMAGE_FORMATS) else _format_of(output)
     graph = fetch_graph(settings.ask, meshes)
     if settings.machine_format is not None:
         settings.write(graph_fields(graph))
@@ -44,4 +44,4 @@ def _format_of(output: Path | None) -> str:
     suffix = output.suffix.removeprefix(".").lower() if output is not None else ""
     if suffix == "mmd":
         return "mermaid"
-    return suffix if suffix in (*TEXTS, *PICTURES) else "dot"
+    return suffix if suffix in (*TEXT_FORMATS, *IMAGE_FORMATS) else "dot"

@@ -13,7 +13,7 @@ from smeg.cli.program import with_settings
 from smeg.cli.settings import MACHINE_FORMATS, CliSettings, write_json, write_yaml
 from smeg.edges.disk.keyfiles import write_file
 from smeg.edges.system.user_files import PUBLIC
-from smeg.steps import fleets
+from smeg.steps import inventories
 
 
 @click.command()
@@ -26,11 +26,11 @@ def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
     Each tag is a group, such as tag_web. Offline members are included; the group state_alive has only those that are
     online. The output is an inventory file in YAML, unless you give --list.
     """
-    hosts = fleets.inventory(settings.ask, mesh)
+    hosts = inventories.inventory(settings.ask, mesh)
     if as_script:
         write_json(hosts)
     else:
-        (write_json if settings.machine_format == "json" else write_yaml)(fleets.as_inventory_file(hosts))
+        (write_json if settings.machine_format == "json" else write_yaml)(inventories.as_inventory_file(hosts))
 
 
 @click.command()
@@ -49,7 +49,7 @@ def targets(
     """
     if (port is None) == (service is None):
         raise click.UsageError("give either --port or --service")
-    groups = fleets.targets(settings.ask, mesh, port, service, tags)
+    groups = inventories.targets(settings.ask, mesh, port, service, tags)
     if output is None:
         settings.write(groups)
     elif output.exists() and not output.is_file():

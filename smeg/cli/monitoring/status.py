@@ -46,9 +46,9 @@ def status(settings: CliSettings, mesh: str | None) -> int:
     except LocalError as error:
         if error.problem.code in (*DAEMON_ABSENT, "down"):
             # Imported late: it loads pyroute2, which takes longer than the rest of this command.
-            from smeg.cli.network.kill_switch import warn_if_blocked
+            from smeg.cli.network.kill_switch import warn_of_kill_switch
 
-            warn_if_blocked()
+            warn_of_kill_switch()
         raise
     if settings.machine_format is not None and result.get("problems"):
         # Imported late: it loads the catalogue of problems, which only an unhealthy node needs.

@@ -28,8 +28,8 @@ from smeg.commands.devices import (
     DISABLE_DEVICE,
     ENABLE_DEVICE,
     LIST_DEVICES,
+    MAX_DEVICE_LIFETIME,
     MAX_DEVICE_MTU,
-    MAX_STATIC_LIFETIME,
     MIN_DEVICE_MTU,
     PREPARE_DEVICE,
     DeviceList,
@@ -38,7 +38,7 @@ from smeg.commands.devices import (
 from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.devices.device_list import NEVER
-from smeg.steps.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
+from smeg.steps.device_file_names import BACKUP_SUFFIX, MAX_TUNNEL_NAME, is_valid_file_name
 from smeg.steps.devices import NewFiles, new_device, own_device_name, remove_device
 
 _F = TypeVar("_F", bound=Callable[..., None])
@@ -81,7 +81,7 @@ _FILE_OPTIONS = (
     click.option("--tag", "tags", multiple=True, metavar="TAG",
                  help="An ACL tag for the device; can be repeated. Only an admin can assign tags."),
     click.option("--public-key", metavar="KEY", help="The public key of a key pair generated on the device."),
-    click.option("--expires", type=_Expiry(MAX_STATIC_LIFETIME),
+    click.option("--expires", type=_Expiry(MAX_DEVICE_LIFETIME),
                  help="When the device expires: a duration such as 12h or 30d, a time as in `device list`, or `never` "
                      "(the default for a new device)."),
 )  # fmt: skip
@@ -197,7 +197,7 @@ def _output_paths(output: Path | None, has_backup: bool) -> list[Path]:
     """The files to write. The apps name a tunnel after its file, so the backup's name is cut to their length limit."""
     if output is None:
         return []
-    backup = output.parent / f"{output.stem[: MAX_TUNNEL_NAME - len(SPARE_SUFFIX)]}{SPARE_SUFFIX}{output.suffix}"
+    backup = output.parent / f"{output.stem[: MAX_TUNNEL_NAME - len(BACKUP_SUFFIX)]}{BACKUP_SUFFIX}{output.suffix}"
     return [output, backup] if has_backup else [output]
 
 

@@ -14,7 +14,7 @@ from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
 from smeg.errors import LocalError, Problem
 from smeg.notation import duration_text
-from smeg.steps.exits import EXIT_CHECK_SECONDS, UsedExits, offer_exit, pause_exit, use_exit
+from smeg.steps.exits import EXIT_CHECK_SECONDS, UsedExits, advertise_exit, pause_exit, use_exit
 
 _STOP_USING = "smeg-cli exit off"
 _STOP_ADVERTISING = "smeg-cli exit offer --stop"
@@ -149,7 +149,7 @@ def offer(settings: CliSettings, stop: bool) -> None:
         result = settings.ask(EXIT_OFFER({"offer": False}))
         show_done(settings, {"offers": False, **result}, "this host is no longer an exit node")
         return
-    changed = offer_exit(settings.ask)
+    changed = advertise_exit(settings.ask)
     show_done(settings, {"offers": True, "undo": _STOP_ADVERTISING, "changed": changed}, "this host is an exit node")
     if settings.machine_format is None:
         undo = f"to undo this, run `{_STOP_ADVERTISING}`"

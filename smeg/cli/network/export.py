@@ -17,7 +17,7 @@ from smeg.cli.parameters import DEVICE, FILE, Duration, mesh_argument, output_op
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
-from smeg.commands.devices import DELETE_STATIC, MAX_STATIC_LIFETIME
+from smeg.commands.devices import DELETE_DEVICE, MAX_DEVICE_LIFETIME
 from smeg.commands.routes import PLAN, InterfacePlan
 from smeg.dns_labels import label_or_text
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
@@ -37,7 +37,7 @@ from smeg.steps.devices import add_static_client
 @click.option("--static", "static", metavar="NAME",
               help="Add a new device called NAME, connected through this node, and export the device's "
                    "file.")  # fmt: skip
-@click.option("--expires", type=Duration(MAX_STATIC_LIFETIME),
+@click.option("--expires", type=Duration(MAX_DEVICE_LIFETIME),
               help="How long the new device may connect, such as 12h or 30d. Default: a year.")  # fmt: skip
 @click.option("--dns", type=address, multiple=True, metavar="ADDRESS",
               help="A DNS server for the new device. Can be repeated.")  # fmt: skip
@@ -108,7 +108,7 @@ def _export_device(
 @with_settings
 def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device that `export --static` has added."""
-    result = settings.ask(DELETE_STATIC({"mesh": mesh, "name": label_or_text(name)}))
+    result = settings.ask(DELETE_DEVICE({"mesh": mesh, "name": label_or_text(name)}))
     show_done(settings, result, f"{name} is no longer in {mesh}")
 
 

@@ -23,7 +23,7 @@ from smeg.replacing import replace
 from smeg.steps.configuring import load_config
 
 
-def warn_if_blocked() -> None:
+def warn_of_kill_switch() -> None:
     if is_kill_switch_active():
         note = "this host uses an exit node, so without smeg-node internet traffic may be blocked (kill switch)"
         report("note", note)

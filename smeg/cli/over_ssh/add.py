@@ -30,10 +30,10 @@ from smeg.edges.ssh.destinations import with_default_port
 from smeg.edges.ssh.settings import Setting, as_options
 from smeg.errors import SmegError
 from smeg.steps.redaction import problem_fields
-from smeg.steps.remote.adding import Addition, AddRequest, mesh_to_add_to
+from smeg.steps.remote.adding import AddJob, AddRequest, mesh_to_add_to
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import RemoteMachine
-from smeg.steps.remote.newcomer import Newcomer
+from smeg.steps.remote.new_machine import NewMachine
 
 _MAX_PARALLEL = 16
 _Results = dict[str, Mapping[str, object]]
@@ -108,7 +108,7 @@ def add(
             if role is not None:
                 admission["role"] = role
             request = AddRequest(own, target_mesh, admission, name, ipv4_address)
-            results |= _run_all(request, {host: Addition(request, newcomer) for host, newcomer in newcomers.items()})
+            results |= _run_all(request, {host: AddJob(request, newcomer) for host, newcomer in newcomers.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
         else:
             report("note", "no machine was changed")
@@ -119,15 +119,15 @@ def add(
     return FAILED if any("error" in fields for fields in results.values()) else 0
 
 
-def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], connections: ExitStack) -> Newcomer:
-    common.report_about(host, "logging in")
+def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], connections: ExitStack) -> NewMachine:
+    common.report_progress(host, "logging in")
     connection = connections.enter_context(closing(log_in(ssh_accounts(), destination, as_options(keys))))
     machine = RemoteMachine(connection)
     machine.become_root(common.ask_password)
-    return Newcomer(machine, builds, partial(common.report_about, host))
+    return NewMachine(machine, builds, partial(common.report_progress, host))
 
 
-def _run_all(request: AddRequest, additions: Mapping[str, Addition]) -> _Results:
+def _run_all(request: AddRequest, additions: Mapping[str, AddJob]) -> _Results:
     results: _Results = {}
     with ThreadPoolExecutor(_MAX_PARALLEL) as pool:
         try:
@@ -141,11 +141,11 @@ def _run_all(request: AddRequest, additions: Mapping[str, Addition]) -> _Results
                     results[host] = {**_report_failure(host, error), "changed": True}
                     continue
                 name = dns_names(request.own, request.mesh["id"]).get(added["address"], added["name"])
-                common.report_about(host, f"{name} is a member, and answers at {added['address']}", "done")
+                common.report_progress(host, f"{name} is a member, and answers at {added['address']}", "done")
                 for problem in added["problems"]:
-                    common.report_about(host, problem, "problem")
+                    common.report_progress(host, problem, "problem")
                 for note in added["notes"]:
-                    common.report_about(host, note, "note")
+                    common.report_progress(host, note, "note")
         finally:
             # After Ctrl-C, the pool waits for the threads, which first cancel their join tokens.
             for addition in additions.values():

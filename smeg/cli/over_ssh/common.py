@@ -18,7 +18,7 @@ from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.settings import Setting, key_file
 from smeg.errors import Problem
 from smeg.replacing import replace
-from smeg.steps.remote.own_node import OwnNode
+from smeg.steps.remote.own_node import LocalNode
 
 _DAEMON_TIMEOUT_SECONDS = 30.0
 _print_lock = Lock()
@@ -48,8 +48,8 @@ identity_option = click.option(
 )  # fmt: skip
 
 
-def own_node(settings: CliSettings) -> OwnNode:
-    return OwnNode(settings.control_socket, settings.timeout_or(_DAEMON_TIMEOUT_SECONDS))
+def own_node(settings: CliSettings) -> LocalNode:
+    return LocalNode(settings.control_socket, settings.timeout_or(_DAEMON_TIMEOUT_SECONDS))
 
 
 def has_terminal() -> bool:
@@ -66,7 +66,7 @@ def ask_password(destination: str) -> str | None:
     return getpass.getpass(f"Password for sudo on {destination}: ") if has_terminal() else None
 
 
-def report_about(machine: str, text: str, label: str = "step") -> None:
+def report_progress(machine: str, text: str, label: str = "step") -> None:
     """Print a progress line about a machine. Thread-safe."""
     with _print_lock:
         report(label, f"{machine}: {text}")

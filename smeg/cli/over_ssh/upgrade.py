@@ -127,7 +127,7 @@ def _upgrade_in_turn(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterat
         name = member["name"]
         row = {"name": name, "node": member["node"]}
         try:
-            outcome = after_failure or upgrader.upgrade(member, partial(common.report_about, name))
+            outcome = after_failure or upgrader.upgrade(member, partial(common.report_progress, name))
         except SmegError as error:
             common.report_failure(name, error.problem)
             yield {**row, **Outcome("failed", error.problem.message)._asdict(), "error": problem_fields(error.problem)}
@@ -137,5 +137,5 @@ def _upgrade_in_turn(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterat
                 report("note", AUTO_ROLLBACK_NOTE)
             raise
         else:
-            common.report_about(name, outcome.detail, outcome.state)
+            common.report_progress(name, outcome.detail, outcome.state)
             yield {**row, **outcome._asdict()}

@@ -17,7 +17,7 @@ from typing import Any
 import click
 
 from smeg.cli.daemon.config_update import update_config
-from smeg.cli.daemon.process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
+from smeg.cli.daemon.process import NO_AUTOSTART_HINT, check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.diagnostics.connectivity import MAX_PINGED, ping_all
 from smeg.cli.membership.join import read_invitation, report_other_tags
 from smeg.cli.membership.token_cache import remove_cached_token
@@ -47,7 +47,7 @@ from smeg.errors import LocalError
 from smeg.problems.interfaces import no_ipv6_problem
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import load_config
-from smeg.steps.doctor import active_firewall, commands_to_open_ports, lan_only_hint
+from smeg.steps.doctor import commands_to_open_ports, firewall_of_commands, lan_only_hint
 from smeg.steps.granting import hint_with_admins
 from smeg.steps.inviting import may_be_admin, new_code, private_address_note
 from smeg.steps.polling import poll_for
@@ -316,10 +316,10 @@ def _show_result(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> Non
         leave = f"smeg-cli leave-mesh {mesh_id[:SHORT_ID_LENGTH]}"
         report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
     if not result["at_boot"]:
-        report("hint", NOT_AT_BOOT)
+        report("hint", NO_AUTOSTART_HINT)
     if result["closed"]:
         commands = "\n".join(f"    {with_sudo(command)}" for command in result["closed"])
-        firewall, how_to_persist = active_firewall(result["closed"])
+        firewall, how_to_persist = firewall_of_commands(result["closed"])
         print_message(f"\n{firewall} is active on this machine. To allow the other members to connect:\n\n{commands}")
         if how_to_persist:
             report("hint", how_to_persist)

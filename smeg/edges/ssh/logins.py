@@ -1,6 +1,6 @@
 """Saves the ssh login details of each member, and reuses them to log in at the member's mesh address.
 
-Each member has a file `~/.ssh/smegmesh/NODE-ID` in the home of the user who ran ssh, in `known_hosts` format:
+Each member has a file `~/.ssh/smegmesh/NODE-ID` in the home of the user who ran ssh, in `allowed_hosts` format:
 
     # admin@web.example.org port 22
     # user admin
@@ -118,7 +118,7 @@ def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text
 
 
 def _host_keys(known_hosts: str) -> dict[str, str]:
-    """The keys in `known_hosts` text, by OpenSSH's SHA256 fingerprint."""
+    """The keys in `allowed_hosts` text, by OpenSSH's SHA256 fingerprint."""
     keys = {}
     for key in _HOST_KEY.findall(known_hosts):
         with suppress(ValueError):

@@ -12,7 +12,7 @@ from smeg.commands.declaration import R
 from smeg.commands.devices import (
     ADD_DEVICE,
     ADD_STATIC,
-    DELETE_STATIC,
+    DELETE_DEVICE,
     DISABLE_DEVICE,
     ENABLE_DEVICE,
     PREPARE_DEVICE,
@@ -166,7 +166,7 @@ class DeviceCommands:
             response["spare"] = describe_backup_peer(self._context.directory.members[spare])
         return replace(self._list_change(clients, response), documents=documents)
 
-    @method_handles(DELETE_STATIC)
+    @method_handles(DELETE_DEVICE)
     def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
         self._check_is_peer()
         before, name = self._committer.stored.statics, label_or_text(arguments["name"])

@@ -2,7 +2,8 @@
 
 Both choose a build for the machine's CPU architecture (`builds.py`), copy it (`delivery.py`), and run the installer and
 `smeg-cli` there as root (`machine.py`). Then they check from here that the member responds (`own_node.py`,
-`members.py`). `newcomer.py` is the part of `add` that needs no mesh, and `daemon_reports.py` formats its diagnostics.
+`members.py`). `new_machine.py` is the part of `add` that needs no mesh, and `daemon_reports.py` formats its
+diagnostics.
 
 The daemon only creates the token and lists the members. It has no part in installing, so the keys of a mesh give nobody
 root on its members.

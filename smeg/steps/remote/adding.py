@@ -36,8 +36,8 @@ from smeg.steps.granting import name_for_command, not_an_admin
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.daemon_reports import DaemonReport, describe_findings, unreachable_error
 from smeg.steps.remote.members import address_of, find_member, why_unreachable
-from smeg.steps.remote.newcomer import Newcomer
-from smeg.steps.remote.own_node import OwnNode
+from smeg.steps.remote.new_machine import NewMachine
+from smeg.steps.remote.own_node import LocalNode
 
 TOKEN_SECONDS = 600
 _UP_SECONDS = 240.0
@@ -84,7 +84,7 @@ class _ConfigCheckOutput(Struct):
     set: dict[str, str]
 
 
-def mesh_to_add_to(own: OwnNode, text: str) -> MeshName:
+def mesh_to_add_to(own: LocalNode, text: str) -> MeshName:
     """The mesh with this name or id. Raises `LocalError` if this node may not invite to it."""
     mesh = own.ask(MEMBERS({"mesh": text}))["mesh"]
     admins = own.ask(ADMIN_LIST({"mesh": mesh["id"]}))
@@ -109,7 +109,7 @@ def address_behind_nat(dialled: Endpoint | None, accepted_at: Endpoint | None) -
 class AddRequest:
     """The options that all machines of one `smeg-cli add` share. `rights` are the permissions in their tokens."""
 
-    own: OwnNode
+    own: LocalNode
     mesh: MeshName
     rights: AdmissionArguments
     name: str | None
@@ -121,10 +121,10 @@ class AddRequest:
         return self.rights.get("role") == "client"
 
 
-class Addition:
+class AddJob:
     """The process of adding one machine."""
 
-    def __init__(self, request: AddRequest, newcomer: Newcomer) -> None:
+    def __init__(self, request: AddRequest, newcomer: NewMachine) -> None:
         self._request = request
         self._own = request.own
         self._mesh = request.mesh["id"]

@@ -53,7 +53,7 @@ class Builds:
         self._packing = Lock()
         self._packed: Path | None = None
 
-    def for_processor(self, arch: str, release_blockers: Sequence[str] = ()) -> Build:
+    def for_architecture(self, arch: str, release_blockers: Sequence[str] = ()) -> Build:
         """The build for a CPU architecture. `release_blockers` are the reasons why the machine cannot run a
         self-contained build (one with its own Python). Raises `LocalError` (`package-needed`)."""
         if arch in self._by_arch and not release_blockers and not self.only_sources:

@@ -14,7 +14,7 @@ _BUILD_MINUTES = 30
 _COMPILE_HOURS = 3
 
 
-class Delivery:
+class BuildStager:
     """The constructor runs the preflight checks over ssh, leaves nothing behind, and raises `LocalError` if one fails.
     It needs root on the machine, because root's pip settings apply. `paced` uploads one block per round trip."""
 
@@ -24,7 +24,7 @@ class Delivery:
         self._progress = progress
         self._paced = paced
         machine.info.check_installable()
-        self._build = builds.for_processor(machine.info.processor, machine.info.release_blockers)
+        self._build = builds.for_architecture(machine.info.processor, machine.info.release_blockers)
         self._compiles = self._build.is_sources and self._check_sources().compiles
 
     def _check_sources(self) -> SourceBuildCheck:

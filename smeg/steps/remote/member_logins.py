@@ -21,14 +21,14 @@ from smeg.errors import LocalError, SmegError
 from smeg.model.membership.name_resolution import Candidate, NameResolver
 from smeg.steps.configuring import default_config, load_config
 from smeg.steps.remote.members import address_of
-from smeg.steps.remote.own_node import OwnNode
+from smeg.steps.remote.own_node import LocalNode
 
 
 class MemberLogins:
     """`user`, `keys` and `ports` (by member id) are from the command line. The constructor queries the daemon."""
 
     def __init__(
-        self, own: OwnNode, listed: MemberList, user: str | None, keys: Sequence[Setting], ports: Mapping[str, int]
+        self, own: LocalNode, listed: MemberList, user: str | None, keys: Sequence[Setting], ports: Mapping[str, int]
     ) -> None:
         self._accounts = ssh_accounts()
         self._mesh = listed["mesh"]["id"]
@@ -61,7 +61,7 @@ def unambiguous_names(listed: MemberList, records: Sequence[NameRow], zone: str)
     return {node: name for node, name in labelled if set(naming.meanings(name)) == {node}}
 
 
-def _zone_of(own: OwnNode, listed: MemberList) -> str:
+def _zone_of(own: LocalNode, listed: MemberList) -> str:
     """The mesh's DNS zone, such as `home.smeg`. It uses the mesh's id if two meshes have the same name."""
     mesh = listed["mesh"]
     same_name = [each for each in own.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]

@@ -12,7 +12,7 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import MAX_COLLISION, overlay_address
 from smeg.errors import LocalError
 from smeg.model.membership.name_resolution import Candidate, NameResolver, ambiguous, unknown_node
-from smeg.steps.remote.own_node import OwnNode
+from smeg.steps.remote.own_node import LocalNode
 
 
 def find_members(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[MemberRow]:
@@ -29,7 +29,7 @@ def find_members(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[Member
     return list(chosen.values())
 
 
-def find_member(own: OwnNode, mesh: str, node: str) -> MemberRow | None:
+def find_member(own: LocalNode, mesh: str, node: str) -> MemberRow | None:
     return next((row for row in own.ask(MEMBERS({"mesh": mesh}))["members"] if row["node"] == node), None)
 
 
@@ -44,11 +44,11 @@ def address_of(mesh: str, member: MemberRow) -> IPv6Address:
     raise LocalError("bad-reply", f"smeg-node reports an address for {member['name']} that does not match its key")
 
 
-def why_unreachable(own: OwnNode, mesh: str, node: str) -> str | None:
+def why_unreachable(own: LocalNode, mesh: str, node: str) -> str | None:
     """None if the member answers a ping and its daemon is alive. Otherwise the reason, in words."""
     member = find_member(own, mesh, node)
     if member is None:
         return "this machine does not list it as a member"
-    if not own.gets_echo(address_of(mesh, member)):
+    if not own.answers_ping(address_of(mesh, member)):
         return "it does not answer pings through the mesh"
     return None if member["state"] == "alive" else f"its state in the mesh is {member['state']}"

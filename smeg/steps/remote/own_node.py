@@ -28,7 +28,7 @@ _ECHO = "echo"
 _ECHO_SECONDS = 2.0
 
 
-class OwnNode:
+class LocalNode:
     def __init__(self, socket: Path, timeout: float) -> None:
         self._socket = socket
         self._timeout = timeout
@@ -40,7 +40,7 @@ class OwnNode:
         call.complete(response)
         return response
 
-    def gets_echo(self, address: IPv6Address) -> bool:
+    def answers_ping(self, address: IPv6Address) -> bool:
         """Whether an address answers one ping, of the special kind that the access rules (ACL) always allow."""
         return bool(self._request(Command(_ECHO, {"address": str(address)}))["answered"])
 

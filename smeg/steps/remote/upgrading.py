@@ -21,10 +21,10 @@ from smeg.edges.system.installation import Manifest
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.builds import Builds, release_advice
-from smeg.steps.remote.delivery import Delivery
+from smeg.steps.remote.delivery import BuildStager
 from smeg.steps.remote.machine import AskPassword, MachineInfo, Progress, RemoteMachine, RemoteStatus
 from smeg.steps.remote.members import why_unreachable
-from smeg.steps.remote.own_node import OwnNode
+from smeg.steps.remote.own_node import LocalNode
 
 AUTO_ROLLBACK_NOTE = "a member whose upgrade is not confirmed rolls back automatically within two minutes"
 _STEADY_SECONDS = 5.0
@@ -62,7 +62,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
         raise LocalError(
             "upgrade-pending", "an earlier upgrade is not confirmed", f"try again later: {AUTO_ROLLBACK_NOTE}"
         )
-    build = builds.for_processor(info.processor, info.release_blockers)
+    build = builds.for_architecture(info.processor, info.release_blockers)
     new = build.manifest
     if old.source == new.source:
         return Outcome("current", f"it has {old.full_version}")
@@ -85,7 +85,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Upgrader:
-    own: OwnNode
+    own: LocalNode
     builds: Builds
     mesh: str
     """The id of the mesh."""
@@ -114,7 +114,7 @@ class Upgrader:
         if outcome.state != "planned":
             return outcome
         # Only root can check whether sources can be built. A dry run needs no password for other builds.
-        if self.dry_run and not self.builds.for_processor(info.processor, info.release_blockers).is_sources:
+        if self.dry_run and not self.builds.for_architecture(info.processor, info.release_blockers).is_sources:
             return outcome
         machine.become_root(self.ask_password)
         old, status = info.manifest, machine.status()
@@ -125,14 +125,14 @@ class Upgrader:
         # The wireguard-go of Debian 12 has a small socket buffer. A copy at full speed overflows it, and the member
         # loses packets of all its tunnels. A self-contained installation brings a newer wireguard-go.
         may_overflow = not old.self_contained and any(mesh.backend == "userspace" for mesh in status.meshes)
-        delivery = Delivery(machine, self.builds, progress, paced=may_overflow)
+        delivery = BuildStager(machine, self.builds, progress, paced=may_overflow)
         if self.dry_run:
             return outcome
         overlooked = self._switch(machine, node, delivery, progress)
         notes = (f"; it reports a problem that its previous version did not check for: {each}" for each in overlooked)
         return Outcome("upgraded", outcome.detail + "".join(notes))
 
-    def _switch(self, machine: RemoteMachine, node: str, delivery: Delivery, progress: Progress) -> list[Problem]:
+    def _switch(self, machine: RemoteMachine, node: str, delivery: BuildStager, progress: Progress) -> list[Problem]:
         """Stage, install, test and confirm the new version. Returns the problems that only the new version detects."""
         old = machine.info.manifest
         assert old is not None

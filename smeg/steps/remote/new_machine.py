@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.delivery import Delivery
+from smeg.steps.remote.delivery import BuildStager
 from smeg.steps.remote.machine import Progress, RemoteMachine
 
 
-class Newcomer:
+class NewMachine:
     """A machine to add, on which `become_root` has succeeded. The constructor runs the preflight checks over ssh, and
     raises `LocalError` if one fails. Only `install` leaves changes on the machine."""
 
@@ -15,7 +15,7 @@ class Newcomer:
         machine.info.check_ipv6()
         self.machine = machine
         self.progress = progress
-        self._delivery = Delivery(machine, builds, progress) if machine.info.installed == "no" else None
+        self._delivery = BuildStager(machine, builds, progress) if machine.info.installed == "no" else None
 
     def install(self) -> bool:
         """Install smegmesh if the machine lacks it. Returns whether that was necessary."""

@@ -10,19 +10,19 @@ from pydantic import Field
 
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.devices import Configuration
-from smeg.api.notations import SECONDS, MeshInPath
 from smeg.api.operations import operation
+from smeg.api.request_types import SECONDS, MeshInPath
 from smeg.api.responses import json
 from smeg.api.schemas import response_model
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.node import METRICS
-from smeg.commands.values import NoArguments, Value
+from smeg.commands.values import Constraints, NoArguments
 from smeg.config.writing import commented
 from smeg.edges.serving.known_meshes import known_meshes
 from smeg.steps.configuring import CheckedConfiguration, check_config_text, default_config
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
-from smeg.steps.doctor import Checkup, checkup
+from smeg.steps.doctor import Checkup, run_checks
 
 router = APIRouter()
 MAX_WAIT_SECONDS = 60.0
@@ -37,7 +37,7 @@ def metrics(daemon: DaemonParam) -> Response:
 @operation(router, Http("GET /doctor"))
 def doctor(daemon: Daemon, arguments: NoArguments) -> Checkup:
     """Check this host for problems that affect meshes, as far as the user of this service can."""
-    return checkup(daemon.ask, None)
+    return run_checks(daemon.ask, None)
 
 
 @router.get("/meshes/{mesh}/convergence", response_model=response_model(Convergence))
@@ -56,7 +56,7 @@ async def convergence(
     check = ConvergenceCheck()
     while True:
         answer = await anyio.to_thread.run_sync(daemon.ask, CONVERGE({"mesh": mesh}))
-        if check.record_answer(answer) or anyio.current_time() >= deadline:
+        if check.record_response(answer) or anyio.current_time() >= deadline:
             return json(answer)
         await anyio.sleep(CONVERGE_INTERVAL_SECONDS)
 
@@ -68,7 +68,7 @@ def configuration(daemon: Daemon, arguments: NoArguments) -> Configuration:
 
 
 class ConfigurationText(TypedDict):
-    text: Annotated[str, Value(high=32 * 1024, example="name: paris-1\n")]
+    text: Annotated[str, Constraints(high=32 * 1024, example="name: paris-1\n")]
     """A YAML file."""
 
 

@@ -14,7 +14,7 @@ from fastapi import APIRouter, Response
 from pydantic import BaseModel, Field
 
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.notations import INTEGER, Alias, Label, MeshInPath, Token
+from smeg.api.request_types import INTEGER, Alias, Label, MeshInPath, Token
 from smeg.api.responses import json
 from smeg.api.schemas import Body
 from smeg.commands.members import MEMBERS, MemberRow

@@ -19,7 +19,7 @@ from pydantic_core import CoreSchema, core_schema
 
 from smeg import notation
 from smeg.commands.checking import range_error
-from smeg.commands.values import Notation, Value
+from smeg.commands.values import Constraints, ValueFormat
 from smeg.config.values import granted_prefix, label, normalised_text, tag
 from smeg.dns_labels import LABEL_RULE
 from smeg.documents.pasted_tokens import bare_token
@@ -46,7 +46,7 @@ class FromText:
     read: Callable[[str], object]
     pattern: str = ""
     """The regular expression of the string form for OpenAPI, if the annotated type is not itself a string."""
-    limits: Value | None = None
+    limits: Constraints | None = None
     """The range of an integer. It is checked here, so that the error can quote the input as it was written."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
@@ -67,7 +67,7 @@ class FromText:
         return {"anyOf": [plain, text]} if self.pattern else plain
 
 
-def choice(*words: str) -> FromText:
+def case_insensitive(*words: str) -> FromText:
     """One of these words, in upper or lower case."""
     forms = "|".join(form(word) for word in words for form in (str.lower, str.upper, str.capitalize))
     return FromText(lambda text: normalised_text(text).lower(), forms)
@@ -129,8 +129,8 @@ Token = Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator
 MeshInPath = Annotated[
     Name, Path(description="The mesh: its name, its id or a unique beginning of the id.", examples=["paris"])
 ]
-OneMesh = Annotated[Name | None, Query(alias="mesh", description="Only this mesh.", examples=["paris"])]
-_NOTATIONS: Mapping[Notation, Any] = {
+MeshFilter = Annotated[Name | None, Query(alias="mesh", description="Only this mesh.", examples=["paris"])]
+_NOTATIONS: Mapping[ValueFormat, Any] = {
     "name": Name,
     "label": Label,
     "typed label": Annotated[str, FromText(lambda text: _name(text) and text)],  # Validated, but kept as typed.
@@ -157,7 +157,7 @@ def request_type(hint: Any) -> Any:
     """The pydantic type that parses an argument declared as `hint` in `smeg/commands/`."""
     if get_origin(hint) in (Union, UnionType):
         return request_type(get_args(hint)[0]) | None
-    hint, value = get_args(hint) if get_origin(hint) is Annotated else (hint, Value())
+    hint, value = get_args(hint) if get_origin(hint) is Annotated else (hint, Constraints())
     if value.notation in _NOTATIONS:
         return _NOTATIONS[value.notation]
     if value.notation == "plain":
@@ -168,7 +168,7 @@ def request_type(hint: Any) -> Any:
         from_text = replace(DURATION if value.notation == "duration" else INTEGER, limits=value)
         return Annotated[int, Field(ge=value.low, le=value.high), from_text]
     if get_origin(hint) is Literal:
-        return Annotated[hint, choice(*get_args(hint))]
+        return Annotated[hint, case_insensitive(*get_args(hint))]
     if get_origin(hint) is list:
         hint = GenericAlias(list, request_type(get_args(hint)[0]))
     return Annotated[hint, Field(min_length=value.low, max_length=value.high)]
