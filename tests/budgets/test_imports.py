@@ -22,9 +22,9 @@ VERBOSE = {"PYTHONVERBOSE": "1"}
 # The helper is a fork of the daemon, so it starts with the modules that are loaded at this call.
 UNTIL_THE_FORK = """
 import sys
-from smeg.edges.as_root import splitting
+from smeg.edges.as_root import privilege_separation
 from actors.program import main
-splitting.give_up_root = lambda *arguments: sys.exit("forked")
+privilege_separation.separate_privileges = lambda *arguments: sys.exit("forked")
 main()
 """
 LIST_DATACLASSES = """

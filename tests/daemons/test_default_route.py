@@ -18,10 +18,13 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
+from smeg.edges.underlay.addresses import local_addresses, reachable
 from smeg.model.tunnels.interface import DIRECT_MARK
 from tests.daemons.interface_on_host import GOSSIP_PORT
 from tests.daemons.internet_routes import FAR, SITE, WEB, interface_to, ip, pings
+from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world, wait_for
 
 ROOT = Path(__file__).parents[2]
@@ -124,16 +127,13 @@ def test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not(hos
 
 
 def test_a_route_through_the_mesh_does_not_make_a_member_reachable(hosts: Hosts) -> None:
-    ask = (
-        "from smeg.documents.endpoints import Endpoint;"
-        " from smeg.edges.underlay.addresses import local_addresses, reachable;"
-        f" print(reachable(Endpoint('{FAR}', 1)), '{NEAR_INSIDE}' in local_addresses())"
-    )
-    argv, env = [sys.executable, "-c", ask], {"PYTHONPATH": str(ROOT)}
-    assert hosts.near.run(argv, env=env).stdout.split() == ["True", "False"]
+    far = Endpoint(str(FAR), 1)
+    assert call_on(hosts.near, reachable, far)
+    assert str(NEAR_INSIDE) not in call_on(hosts.near, local_addresses)
     ip(hosts.near, "route", "del", "default")
     assert interface_to(hosts.near, FAR) == "smeg-test"
-    assert hosts.near.run(argv, env=env).stdout.split() == ["False", "False"]
+    assert not call_on(hosts.near, reachable, far)
+    assert str(NEAR_INSIDE) not in call_on(hosts.near, local_addresses)
     ip(hosts.near, "route", "add", "default", "via", str(hosts.gate.address(6)))
 
 

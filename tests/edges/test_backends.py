@@ -24,6 +24,7 @@ from smeg.errors import LocalError
 from tests.edges import backend_conformance
 from tests.edges.backend_conformance import CHECKS
 from tests.edges.interfaces import PROGRAM, kernel_refusal, spec
+from tests.helpers.child_calls import call_in_child
 
 ROOT = Path(__file__).parents[2]
 SECONDS = 600
@@ -201,6 +202,6 @@ def test_addresses_are_offered_by_which_others_reach_this_host(setup: list[str],
     reason = reason_to_skip("tunnel" if any("tuntap" in line for line in setup) else "underlay")
     if reason:
         pytest.skip(reason)
-    ask = "from smeg.edges.underlay.addresses import local_addresses as found; print(*found())"
     script = f'mount -t sysfs sysfs /sys; {"; ".join(setup)}; exec "$@"'
-    assert in_a_namespace("sh", "-ec", script, "sh", sys.executable, "-c", ask).split() == offered
+    wrapper = [*APART, "sh", "-c", INSIDE, "sh", "sh", "-ec", script, "sh"]
+    assert list(call_in_child(local_addresses, wrapper=wrapper, timeout=SECONDS)) == offered

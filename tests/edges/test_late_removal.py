@@ -25,15 +25,15 @@ from pathlib import Path
 folder = Path(sys.argv[1])
 if "--clean-up" in sys.argv:
     sys.exit((folder / "cleaned").touch())
-from smeg.edges.system import late_removal
-late_removal.REMOVE_AFTER = late_removal.LONGEST_START = 0
+from smeg.edges.system import delayed_cleanup
+delayed_cleanup.REMOVE_AFTER = delayed_cleanup.MAX_STARTUP_SECONDS = 0
 {}
 # If the shell is quick, `subprocess` has reaped it already.
 with suppress(ChildProcessError):
     os.wait()
 """
 ENDINGS = {
-    "daemon": "late_removal.remove_later(folder / 'lock')",
+    "daemon": "delayed_cleanup.remove_later(folder / 'lock')",
     "root helper": """
 from smeg.edges.as_root.request_handler import RequestHandler
 from smeg.edges.system.config_source import ConfigSource, ConfigText
@@ -79,7 +79,7 @@ PATH=${{PATH#*:}} exec sleep 0.02
     )
     sleep.chmod(0o755)
     (pauses := folder / "pauses").touch()
-    program = PROGRAM.format(f"late_removal.LONGEST_START = {longest}\n{ENDINGS['daemon']}")
+    program = PROGRAM.format(f"delayed_cleanup.MAX_STARTUP_SECONDS = {longest}\n{ENDINGS['daemon']}")
     environment = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}"}
     with subprocess.Popen([sys.executable, "-c", program, folder], env=environment) as daemon:
         wait_for("the shell waits", pauses.read_text, 1)

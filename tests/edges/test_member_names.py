@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 import pytest
 
 from scenarios.real.hosts import Host, World
+from smeg.edges.underlay.addresses import resolve_member
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
+from tests.helpers.child_calls import call_on
 from tests.helpers.left_out import need
 from tests.helpers.nodes import wait_for
 
 NAME, BY_UPSTREAM, BY_ROUTER, BY_FILE, STALE = "exit.example.org", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"
-LOOK_UP = """
-import sys
-from smeg.edges.underlay.addresses import resolve_member
-print(*resolve_member(sys.argv[1], len(sys.argv) > 2))
-"""
 ONLY_DIRECT = f"""
 table inet closed {{
   chain c {{
@@ -39,8 +35,7 @@ class Laptop:
     """The address of a DNS server that only NetworkManager knows."""
 
     def finds(self, name: str = NAME, doubted: bool = False) -> list[str]:
-        argv = [sys.executable, "-c", LOOK_UP, name, *(["doubted"] if doubted else [])]
-        return self.host.run(argv, env={"RES_OPTIONS": "timeout:1 attempts:1"}).stdout.split()
+        return list(call_on(self.host, resolve_member, name, doubted, env={"RES_OPTIONS": "timeout:1 attempts:1"}))
 
 
 def serve(host: Host, *options: str) -> None:

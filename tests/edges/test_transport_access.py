@@ -5,12 +5,9 @@ from __future__ import annotations
 import ctypes
 import os
 import socket
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
@@ -19,7 +16,9 @@ from smeg.edges.gossip import zap
 from smeg.edges.gossip.events import Connected, InboundOpened, Reason
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.replacing import replace
+from tests.edges.transport_checks import claim_routing_ids
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until
+from tests.helpers.child_calls import call_in_child
 from tests.helpers.nodes import GENEROUS, wait_for
 
 NO_STRANGERS = replace(QUICK, max_non_member_connections=-1)
@@ -176,59 +175,10 @@ def test_two_clients_that_claim_one_routing_id_are_both_ignored(outside: Outside
     assert not any(claimant.poll(50) for claimant in claimants)
 
 
-CLAIMS_OF_IDS_TO_COME = """
-import os, random, time
-import zmq
-from smeg.edges.gossip.zmq_sockets import Limits
-from smeg.edges.gossip.transport import Transport
-from smeg.documents.keys import new_secret, x25519_public
-
-curve = new_secret(os.urandom)
-server = Transport(curve, "127.0.0.1", 0, Limits(), random.Random(1))
-context = zmq.Context()
-dealers = []
-
-def connect(claim):
-    dealer = context.socket(zmq.DEALER)
-    dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
-    dealer.curve_serverkey = x25519_public(curve)
-    if claim:
-        dealer.setsockopt(zmq.ROUTING_ID, claim)
-    dealer.connect(f"tcp://127.0.0.1:{server.port}")
-    dealer.send_multipart([b"abc", b"J", b"x"])
-    dealers.append(dealer)
-    heard = len(dealers)
-    deadline = time.monotonic() + 60
-    while sum(server.counters().get(name, 0) for name in ("messages-in", "dropped-claimed-id")) < heard:
-        assert time.monotonic() < deadline
-        zmq.zmq_poll([(server.descriptor(), zmq.POLLIN)], 10)
-        server.receive(time.monotonic())
-
-for first in FIRST_NUMBERS:
-    for number in range(3):
-        connect(b"\\0" + (first + number).to_bytes(4, "big"))
-for _ in range(6):
-    connect(b"")
-context.destroy(linger=0)
-server.close()
-print("alive")
-"""
-
-
 def test_a_client_cannot_guess_the_next_routing_id() -> None:
     # The first random numbers of a C library without a seed. They are the same in every process.
     first = [0x6B8B4567, 0xE43C9869, 0xF4B0DC51]
-    script = CLAIMS_OF_IDS_TO_COME.replace("FIRST_NUMBERS", repr(first))
-    done = subprocess.run(
-        [sys.executable, "-c", script],
-        cwd=Path(__file__).parents[2],
-        capture_output=True,
-        text=True,
-        timeout=30,
-        check=False,
-    )
-
-    assert (done.returncode, done.stdout) == (0, "alive\n"), done.stderr
+    call_in_child(claim_routing_ids, first)
 
 
 def test_members_are_asked_for_one_by_one_so_they_may_be_a_view(outside: Outside) -> None:

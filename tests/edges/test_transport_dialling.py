@@ -5,11 +5,9 @@ from __future__ import annotations
 import os
 import select
 import subprocess
-import sys
 import time
 from ipaddress import ip_address
 from itertools import pairwise
-from pathlib import Path
 
 import pytest
 import zmq
@@ -31,7 +29,9 @@ from smeg.edges.gossip.targets import RETRIED_WITHIN
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
+from tests.edges.transport_checks import reasons_of_failed_dials
 from tests.edges.transports import HOST, MESH, Outside, free_port, until
+from tests.helpers.child_calls import call_in_child
 from tests.helpers.nodes import GENEROUS
 
 
@@ -133,27 +133,6 @@ def test_a_host_that_is_late_with_handshakes_gets_ever_more_time_until_it_has_an
     assert not client.events_of(TcpConnected), "the handshake that was late has gone on"
 
 
-UNREACHED = """
-import random, sys, time
-import zmq
-from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.zmq_sockets import Limits
-from smeg.schedule import Schedule
-from smeg.edges.gossip.transport import Transport
-from smeg.documents.keys import Secret
-
-transport = Transport(Secret(bytes(31) + bytes([8])), "*", 0, Limits(connect=30.0, answer=30.0), random.Random(1))
-for place, host in enumerate(sys.argv[1:], 1):
-    transport.dial(place.to_bytes(32, "big"), (Endpoint(host, 5),), time.monotonic())
-said = {}
-while len(said) < len(sys.argv[1:]):
-    zmq.zmq_poll([(transport.descriptor(), zmq.POLLIN)], 10)
-    # While the test waits for another node, the refusing node is dialled again and refuses again.
-    for event in [*transport.receive(time.monotonic()).events, *transport.act(Schedule(time.monotonic()))]:
-        said.setdefault(event.endpoint.host, event.reason)
-for host, reason in said.items():
-    print(host, reason)
-"""
 SEGMENT = (
     "ip link set lo up && ip link add near type veth peer name far && ip link set near up && ip link set far up"
     " && ip addr add 192.0.2.1/24 dev near && ip addr add 2001:db8::1/64 dev near nodad"
@@ -168,11 +147,7 @@ def test_a_host_that_nobody_finds_on_the_segment_is_unreachable_and_one_that_ref
     if subprocess.run([*apart, "true"], check=False, capture_output=True).returncode:
         pytest.skip("needs namespaces")
     hosts = ["192.0.2.2", "192.0.2.1", "2001:db8::2", "2001:db8::1"]
-    argv = [*apart, sys.executable, "-c", UNREACHED, *hosts]
-    said = subprocess.run(
-        argv, cwd=Path(__file__).parents[2], check=True, capture_output=True, text=True, timeout=60
-    ).stdout
-    assert dict(line.split(" ", 1) for line in said.splitlines()) == {
+    assert call_in_child(reasons_of_failed_dials, hosts, wrapper=apart) == {
         "192.0.2.2": Reason.UNREACHABLE,
         "192.0.2.1": Reason.REFUSED,
         "2001:db8::2": Reason.UNREACHABLE,

@@ -2,89 +2,11 @@
 
 from __future__ import annotations
 
-import sys
-
 import pytest
 
+from tests.edges.wireguard_port_checks import check_receiving_and_sending, check_without_raw_sockets
+from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
-
-MEETING = """
-import select, socket, subprocess, sys
-from smeg.paths.evidence.path_probes import MAGIC
-from smeg.documents.endpoints import Endpoint
-from smeg.edges.wireguard.port import WireGuardPort
-
-PORT, RELAYED, OWN = 51820, 0x01020304, 0x05060708
-here, family = sys.argv[1], socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET
-
-def data(session, body=bytes(24)):
-    return bytes((4, 0, 0, 0)) + session.to_bytes(4, "little") + body
-
-def arrived(count):
-    found = []
-    while len(found) < count and select.select(port.descriptors, (), (), 10)[0]:
-        found += port.received()
-    return found
-
-wireguard, sender = (socket.socket(family, socket.SOCK_DGRAM) for _ in range(2))
-wireguard.bind((here, PORT))
-sender.bind((here, 0))
-sender.settimeout(10)
-source = Endpoint(here, sender.getsockname()[1])
-port = WireGuardPort(PORT)
-port.receive_sessions([RELAYED])
-
-# Packets for this host's own WireGuard, and for other ports, do not arrive.
-initiation, response, cookie = (bytes((kind, 0, 0, 0)) + b"h" * size for kind, size in ((1, 144), (2, 88), (3, 60)))
-wanted = [initiation, response, cookie, data(RELAYED), MAGIC + b"?"]
-sender.sendto(wanted[0], (here, PORT + 1))
-for packet in (b"", b"abc", data(OWN), data(RELAYED)[:6], *wanted):
-    sender.sendto(packet, (here, PORT))
-assert arrived(len(wanted)) == [(source, packet) for packet in wanted]
-port.receive_sessions([OWN])
-for session in (RELAYED, OWN):
-    sender.sendto(data(session), (here, PORT))
-assert arrived(1) == [(source, data(OWN))]
-
-# A relay with more sessions than a filter can have, or than its memory allows, still gets all their data.
-for count in (3000, 500, 1500):
-    port.receive_sessions([OWN, *range(count)])
-    sender.sendto(data(OWN), (here, PORT))
-    assert arrived(1) == [(source, data(OWN))]
-
-# The kernel may hand over several packets of one sender as one. Here the sender has joined them (UDP_SEGMENT).
-port.receive_sessions([RELAYED, OWN])
-for joined in (
-    [data(RELAYED, bytes(8) + b"a" * 200), data(RELAYED, bytes(8) + b"b" * 200), data(RELAYED)],
-    [data(RELAYED, bytes(8) + b"a" * 200), data(OWN, bytes(8) + b"b" * 200), initiation],
-    [initiation, initiation, data(OWN)],
-):
-    sender.setsockopt(socket.IPPROTO_UDP, 103, len(joined[0]))
-    sender.sendto(b"".join(joined), (here, PORT))
-    assert arrived(len(joined)) == [(source, packet) for packet in joined]
-
-# The kernel drops packets with a wrong checksum.
-for size in (1, 2, 29, 1400, 1401):
-    port.send(b"x" * size, source)
-    assert sender.recvfrom(2000)[:1] + sender.getsockname()[:1] == (b"x" * size, here)
-port.send(b"x", source)
-assert sender.recvfrom(2000)[1][1] == PORT
-
-# Packets leave from a second address for as long as the host has it.
-second = "fd79::3" if ":" in here else "10.79.0.3"
-subprocess.run(["ip", "address", "add", second, "dev", "lo", *["nodad"] * (":" in here)], check=True)
-assert list(port.local_addresses.candidates(Endpoint(here, 9))) == [here, second]
-sender.sendto(data(RELAYED), (second, PORT))
-assert arrived(1) and port.local_addresses.latest(source) == second
-port.send(b"x", source, second)
-assert sender.recvfrom(2000)[1][:2] == (second, PORT)
-port.send(b"x", source, second[:-1] + "4")
-assert sender.recvfrom(2000)[1][:2] == (here, PORT)
-port.close()
-assert port.descriptors == () and list(port.received()) == []
-port.send(b"x", source)
-print("fine")
-"""
 
 
 @pytest.mark.slow_variations
@@ -94,24 +16,10 @@ def test_only_packets_for_others_are_received_and_answers_arrive(family: int) ->
         host = world.host("a")
         # Older kernels allow no more. Newer ones have a limit for each namespace.
         host.run(["sh", "-c", "echo 20480 >/proc/sys/net/core/optmem_max"], check=False)
-        done = host.run([sys.executable, "-c", MEETING, str(host.address(family))], check=False)
-        assert done.stdout == "fine\n", done.stderr
-
-
-WITHOUT = """
-from smeg.documents.endpoints import Endpoint
-from smeg.edges.wireguard.port import WireGuardPort
-
-port = WireGuardPort(51820)
-port.receive_sessions([1])
-port.send(b"x", Endpoint("127.0.0.1", 51820))
-print(port.descriptors, list(port.received()))
-port.close()
-"""
+        call_on(host, check_receiving_and_sending, str(host.address(family)))
 
 
 def test_without_the_capability_nothing_is_received_and_nothing_fails() -> None:
     with make_world() as world:
         dropped = ["setpriv", "--bounding-set=-net_raw", "--inh-caps=-net_raw"]
-        done = world.host("a").run([*dropped, sys.executable, "-c", WITHOUT], check=False)
-        assert done.stdout == "() []\n", done.stderr
+        call_on(world.host("a"), check_without_raw_sockets, wrapper=dropped)

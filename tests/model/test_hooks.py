@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import shlex
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,8 +18,10 @@ from smeg.edges.system.hook_run import HookRun, check_trusted
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Command, Hook, HookPolicy, Hooks, command
 from tests.helpers.builders import QUICK
+from tests.helpers.child_calls import call_in_child
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for
+from tests.model.hook_owner import run_hook
 
 pytestmark = pytest.mark.slow
 
@@ -114,25 +114,12 @@ def test_a_command_that_times_out_is_killed_with_its_children(tmp_path: Path) ->
         wait_for("it is gone", lambda pid=pid: not alive(int(pid)), 10)  # type: ignore[misc]
 
 
-OWNER = """
-import sys, time
-from smeg.edges.system.hook_run import HookRun
-from smeg.model.host_setup.hooks import Hook, command
-
-run = HookRun(Hook.POST_UP, [command(sys.argv[1])], {}, 60.0, time.monotonic())
-while not run.poll(time.monotonic()):
-    time.sleep(0.01)
-print(run.problem)
-"""
-
-
 def test_a_background_job_of_a_command_goes_on_writing_after_the_daemon_ends(tmp_path: Path) -> None:
     seen, end = tmp_path / "seen", tmp_path / "end"
     # This is far more than a pipe holds.
     job = f"n=0; until [ -e {end} ]; do printf '%5000s\\n' $n && echo $n >{seen}; n=$((n+1)); sleep 0.01; done"
     line = shlex.join(["/bin/sh", "-c", f"({job}) & echo started"])
-    done = subprocess.run([sys.executable, "-c", OWNER, line], capture_output=True, text=True, timeout=LONG, check=True)
-    assert done.stdout == "None\n"
+    assert call_in_child(run_hook, line, timeout=LONG) is None
     try:
         wait_for("it writes on", lambda: seen.exists() and int(seen.read_text().strip() or 0) > 50, 20)
     finally:

@@ -4,7 +4,6 @@ are removed."""
 from __future__ import annotations
 
 import subprocess
-import sys
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from itertools import count
@@ -17,7 +16,9 @@ from hypothesis import strategies as st
 from smeg.edges.dns.hosts_file import BUSY_TIMEOUT, HostsFile
 from smeg.errors import LocalError
 from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, without_addresses_in
+from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
+from tests.names.failing_writes import write_problem
 
 ONE, TWO, LEFT = IPv6Address("fd00::1"), IPv6Address("fd00::2"), IPv6Address("fd01::1")
 FOUR = IPv4Address("10.98.0.4")
@@ -212,40 +213,25 @@ def test_lines_that_other_programs_write_at_the_same_moment_all_stay(tmp_path: P
 def test_a_file_that_was_replaced_under_systemd_is_called_that() -> None:
     """The systemd unit makes /etc read-only except for the original file. So the new file is read-only for the service,
     and the error has to say how to mend this."""
-    write = "from smeg.edges.dns.hosts_file import HostsFile; HostsFile('hosts').write([], {})"
     with make_world() as world:
         host = world.host("one")
         host.run(
             ["sh", "-ec", "echo 127.0.0.1 localhost > hosts; mount --bind hosts hosts; mount -o remount,bind,ro hosts"]
         )
-        done = host.run([sys.executable, "-c", write], check=False)
-    assert "another program replaced the file" in done.stderr
-    assert "smeg-cli service restart" in done.stderr
+        problem = call_on(host, write_problem, "hosts", 0)
+    assert "another program replaced the file" in str(problem)
+    assert "smeg-cli service restart" in str(problem)
 
 
 def test_on_a_full_disk_nothing_of_others_is_lost() -> None:
     """The write would add names of members, and remove an old name in the line before entries of others."""
-    write = """
-from ipaddress import IPv6Address
-from pathlib import Path
-from smeg.edges.dns.hosts_file import HostsFile
-hosts, rest = Path("disk/hosts"), Path("disk/rest")
-hosts.write_text("fd01::1 old.home.smeg # smeg-node\\n" + "".join(f"192.0.2.1 n{i}\\n" for i in range(250)))
-before = hosts.read_text()
-try:
-    rest.write_bytes(bytes(1 << 20))
-except OSError:
-    pass
-try:
-    HostsFile("disk/hosts").write([(f"m{i}", "home", (IPv6Address(i),)) for i in range(500)], {})
-except Exception as error:
-    print(error.problem.message, hosts.read_text() == before)
-"""
+    before = "fd01::1 old.home.smeg # smeg-node\n" + "".join(f"192.0.2.1 n{i}\n" for i in range(250))
     with make_world() as world:
         host = world.host("one")
-        host.run(["sh", "-ec", "mkdir disk; mount -t tmpfs -o size=64k none disk"])
-        output = host.run([sys.executable, "-c", write]).stdout
-    assert "No space left on device True" in output
+        host.run(["sh", "-ec", "mkdir disk; mount -t tmpfs -o size=64k none disk; cat >disk/hosts"], input=before)
+        host.run(["dd", "if=/dev/zero", "of=disk/rest", "bs=4k", "count=256"], check=False)
+        assert "No space left on device" in call_on(host, write_problem, "disk/hosts", 500).message
+        assert host.run(["cat", "disk/hosts"]).stdout == before
 
 
 @pytest.mark.parametrize("comment", [" # smeg-node", ""], ids=["as written", "without comments"])

@@ -3,25 +3,18 @@
 from __future__ import annotations
 
 import shlex
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 
 import pytest
 
+from smeg.errors import Problem
+from tests.edges.firewalls.on_host import direct_access_problems
 from tests.edges.gateway import HOME, OFFICE, Gateway, address, network
+from tests.helpers.child_calls import call_on
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world
 
-CHECK = f"""
-import sys
-from ipaddress import ip_network
-from smeg.edges.firewalls.direct_access import DirectAccessCheck
-check = DirectAccessCheck()
-check.check({{"{HOME}": [ip_network(sys.argv[1])], "smeg-other": []}})
-assert all(each.subnets == (sys.argv[1],) for each in check.problems)
-print(*check.problems, *check.unreadable)
-"""
 DROP = f"-d CONTAINER ! -i {OFFICE} -j DROP"
 IPTABLES = {
     "a container": [DROP],
@@ -69,7 +62,7 @@ def gateway(shared_gateway: Gateway) -> Gateway:
     return shared_gateway
 
 
-def reported(gateway: Gateway, firewall: str, family: int) -> str:
+def reported(gateway: Gateway, firewall: str, family: int) -> list[Problem]:
     if "-legacy" in firewall and not gateway.sh("iptables-legacy -t raw -S || true"):
         pytest.skip("legacy iptables does not work here")
     shared = str(network(OFFICE, family))
@@ -77,7 +70,9 @@ def reported(gateway: Gateway, firewall: str, family: int) -> str:
     for word, value in {**words, "OTHER": "172.17.0.2" if family == 4 else "fd00:17::2"}.items():
         firewall = firewall.replace(word, value)
     gateway.sh(firewall)
-    return gateway.host.run([sys.executable, "-c", CHECK, shared]).stdout.strip()
+    problems, unreadable = call_on(gateway.host, direct_access_problems, HOME, shared)
+    assert unreadable == []
+    return problems
 
 
 @pytest.mark.parametrize(
@@ -90,7 +85,8 @@ def reported(gateway: Gateway, firewall: str, family: int) -> str:
 )
 def test_a_problem_is_reported_if_and_only_if_the_packets_are_dropped(gateway: Gateway, name: str, family: int) -> None:
     assert gateway.passes(HOME, OFFICE, family)
-    if problem := reported(gateway, FIREWALLS[name], family):
+    if problems := reported(gateway, FIREWALLS[name], family):
+        (problem,) = map(str, problems)
         assert gateway.blocks(HOME, OFFICE, family)
         assert f"trusted_host_interfaces={HOME}`" in problem
         assert "drop" in gateway.sh(problem.split("`")[1]).lower()
@@ -102,5 +98,6 @@ def test_a_problem_is_reported_if_and_only_if_the_packets_are_dropped(gateway: G
 @pytest.mark.parametrize("variant", ["-nft", "-legacy"])
 def test_the_rule_for_a_published_port_counts_unless_it_is_for_loopback(gateway: Gateway, variant: str) -> None:
     append = f"IPtables{variant} -t raw -A PREROUTING -p tcp --dport 80"
-    assert reported(gateway, f"{append} -d 127.0.0.1 ! -i lo -j DROP", 4) == ""
-    assert f"for {address(OFFICE, 4)} in {network(OFFICE, 4)}" in reported(gateway, f"{append} {DROP}", 4)
+    assert reported(gateway, f"{append} -d 127.0.0.1 ! -i lo -j DROP", 4) == []
+    (problem,) = reported(gateway, f"{append} {DROP}", 4)
+    assert f"for {address(OFFICE, 4)} in {network(OFFICE, 4)}" in str(problem)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 
@@ -12,7 +10,9 @@ import pytest
 
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
 from smeg.replacing import replace
-from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, network, opening
+from tests.edges.firewalls.on_host import hints_after_opening, open_during_a_reload
+from tests.edges.gateway import DNS_PORT, HOME, OFFICE, SYSTEM, WORK, Gateway, network, opening
+from tests.helpers.child_calls import call_on
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world, wait_for
 
@@ -69,23 +69,6 @@ CLOSED_INPUT = [
     ),
     pytest.param(iptables("-P INPUT DROP; -A INPUT -p 58 -j ACCEPT"), id="iptables", marks=pytest.mark.long),
 ]
-RELOADED_MEANWHILE = f"""
-import subprocess, sys
-from smeg.edges.firewalls.opening import Firewalls
-from smeg.model.host_setup.firewall_openings import Opening
-
-left = int(sys.argv[1])
-def reload_before_a_command(event, _):
-    global left
-    if event == "subprocess.Popen" and (left := left - 1) == 0:
-        subprocess.run(["nft", "flush ruleset; table inet f {{ chain c {{ {FORWARD} drop; tcp dport 22 accept; }}; }}"])
-sys.addaudithook(reload_before_a_command)
-firewalls = Firewalls()
-request = [Opening("{HOME}", 6, between_members=True)], ["{HOME}"], True
-firewalls.ensure(*request)
-is_past, left = left > 0, 0
-print(len(firewalls.ensure(*request)), is_past)
-"""
 
 
 @pytest.fixture(scope="module")
@@ -235,11 +218,12 @@ def test_a_firewall_that_is_reloaded_at_any_moment_is_opened_again_and_keeps_its
         gateway.sh(
             nft("flush ruleset", f"table inet f {{ chain c {{ {FORWARD} drop; tcp dport 22 accept; {old}; }}; }}")
         )
-        closed, is_past = gateway.host.run([sys.executable, "-c", RELOADED_MEANWHILE, str(moment)]).stdout.split()
-        assert closed == "0"
+        reloaded = f"table inet f {{ chain c {{ {FORWARD} drop; tcp dport 22 accept; }}; }}"
+        problems, was_reloaded = call_on(gateway.host, open_during_a_reload, HOME, reloaded, moment)
+        assert problems == []
         assert comments(gateway) == [f"{HOME} IPv6 from members", f"{HOME} IPv6 to members"]
         assert "tcp dport 22 accept" in rules(gateway)
-        if is_past == "True":
+        if not was_reloaded:
             break
 
 
@@ -263,30 +247,24 @@ def test_tables_with_flags_are_read_and_a_refused_rule_is_reported(gateway: Gate
     assert gateway.failures == []
 
 
-def open_without_iptables(gateway: Gateway, *guarded: str) -> str:
+def open_without_iptables(gateway: Gateway, *guarded: str) -> list[str]:
     """Returns the hints of the problems."""
-    script = f"""
-from ipaddress import ip_network
-from smeg.edges.firewalls.opening import Firewalls
-from smeg.model.host_setup.firewall_openings import Opening
-opening = Opening("{HOME}", 4, False, True, guarded=tuple(map(ip_network, {guarded})))
-for each in Firewalls().ensure([opening], ["{HOME}"], True).values(): print(each.hint)
-"""
-    hidden = f"mount --bind /dev/null $(realpath $(which iptables-save)); {shlex.join([sys.executable, '-c', script])}"
-    return gateway.sh(shlex.join(["unshare", "--mount", "sh", "-ec", hidden]))
+    hide = 'mount --bind /dev/null $(realpath $(which iptables-save)); exec "$@"'
+    wrapper = ["unshare", "--mount", "sh", "-ec", hide, "sh"]
+    return call_on(gateway.host, hints_after_opening, HOME, guarded, wrapper=wrapper, env=SYSTEM)
 
 
 def test_without_the_program_iptables_a_share_gets_rules_that_iptables_can_read(gateway: Gateway) -> None:
     set_up(gateway, iptables(DOCKER))
-    assert open_without_iptables(gateway, "192.168.7.0/24") == ""
+    assert open_without_iptables(gateway, "192.168.7.0/24") == []
     assert f"-A FORWARD -s 192.168.7.0/24 -o {HOME}" in gateway.sh("iptables-save")
 
 
 def test_without_the_program_iptables_an_exit_changes_nothing_and_the_printed_commands_work(gateway: Gateway) -> None:
     set_up(gateway, iptables(DOCKER))
     before = rules(gateway)
-    hint = open_without_iptables(gateway)
+    (hint,) = open_without_iptables(gateway)
     assert rules(gateway) == before
     gateway.sh(hint.split("`")[1])
     assert f"-A FORWARD -i {HOME} -j ACCEPT" in rules(gateway)
-    assert open_without_iptables(gateway) == ""
+    assert open_without_iptables(gateway) == []

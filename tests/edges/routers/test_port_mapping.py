@@ -16,6 +16,8 @@ from scenarios.real.hosts import World
 from smeg.edges.routers.router import Epoch
 from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
+from tests.edges.routers.on_host import offer_code
+from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world, wait_for
 
 pytestmark = pytest.mark.slow
@@ -38,11 +40,6 @@ for line in sys.stdin:
     except LocalError as error:
         answer = {"problem": error.problem.message}
     print(json.dumps(answer), flush=True)
-"""
-OFFER = """
-from smeg.edges.serving.code_offering import offer_token, open_at_router
-offer_token("smeg1.token", 5.0, 51820)
-print(open_at_router(51820))
 """
 WANTED = [("TCP", 51800), ("UDP", 51820)]
 GOSSIP, TUNNEL = "192.168.7.2:51800", "192.168.7.2:51820"
@@ -156,7 +153,6 @@ def test_the_port_of_a_short_code_is_open_while_the_code_is_valid(world: World) 
     router, client = behind_a_router(world, "UPnP")
     client.ask([])
     assert not router.opened()
-    printed = world.hosts["c1"].run([sys.executable, "-c", OFFER]).stdout
-    assert printed.strip() == f"{OUTSIDE.format(2)}:51820"
+    assert str(call_on(world.hosts["c1"], offer_code, 51820)) == f"{OUTSIDE.format(2)}:51820"
     assert router.opened() == {"192.168.7.2:51820"}
     wait_for("it is closed", lambda: not router.opened(), 10)

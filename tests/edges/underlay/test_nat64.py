@@ -9,27 +9,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.underlay.nat64 import prefixes, read_prefixes, translated
+from smeg.edges.underlay.nat64 import advertised_prefixes, prefixes, read_prefixes, translated
+from tests.edges.underlay.lookups import orders_with_two_nat64_prefixes
+from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world, wait_for
 
 LENGTHS = 32, 40, 48, 56, 64, 96
-ASK = """
-import sys, threading, time
-from smeg.edges.underlay.resolver import CACHE_TIME, Resolver
-from smeg.documents.endpoints import parse_endpoint
-
-endpoints, later = tuple(map(parse_endpoint, sys.argv[1:])), 0.0
-resolver, known = Resolver(), threading.Event()
-resolver.listen(known.set)
-for prefix in ("2001:db8:64::", "2001:db8:65::"):
-    open("/etc/hosts", "w").write(f"{prefix}192.0.0.170 ipv4only.arpa\\n")
-    resolver.in_order(endpoints, time.monotonic() + later)
-    known.wait(10)
-    known.clear()
-    later += CACHE_TIME + 1
-    print(*resolver.in_order(endpoints, time.monotonic()))
-resolver.close()
-"""
 
 
 ROUTER = """
@@ -77,8 +62,8 @@ def test_a_host_without_ipv4_follows_the_translator() -> None:
         host = world.host("phone")
         host.run(["sh", "-c", "touch hosts && mount --bind hosts /etc/hosts && ip -4 address flush dev eth0"])
         host.run(["ip", "route", "add", "default", "via", "fd77::9"])
-        output = host.run([sys.executable, "-c", ASK, "198.51.100.1:51800"]).stdout.splitlines()
-    assert output == [f"[2001:db8:{prefix}::c633:6401]:51800" for prefix in (64, 65)]
+        orders = call_on(host, orders_with_two_nat64_prefixes, "198.51.100.1:51800", 10)
+    assert orders == [[f"[2001:db8:{prefix}::c633:6401]:51800"] for prefix in (64, 65)]
 
 
 def test_a_host_with_ipv4_needs_no_translator() -> None:
@@ -86,9 +71,8 @@ def test_a_host_with_ipv4_needs_no_translator() -> None:
         host = world.host("phone")
         host.run(["sh", "-c", "touch hosts && mount --bind hosts /etc/hosts"])
         host.run(["ip", "route", "add", "default", "via", "10.77.0.9"])
-        ask = ASK.replace("known.wait(10)", "pass")
-        output = host.run([sys.executable, "-c", ask, "198.51.100.1:51800"]).stdout.splitlines()
-    assert output == ["198.51.100.1:51800"] * 2
+        orders = call_on(host, orders_with_two_nat64_prefixes, "198.51.100.1:51800", 0)
+    assert orders == [["198.51.100.1:51800"]] * 2
 
 
 def test_a_router_tells_what_the_dns_server_does_not() -> None:
@@ -97,8 +81,7 @@ def test_a_router_tells_what_the_dns_server_does_not() -> None:
         running = router.start([sys.executable, "-c", ROUTER])
         wait_for("the router runs", lambda: "ready" in running.log.read_text(), 10)
         host.run(["ip", "route", "add", "default", "via", "fd77::2"])
-        ask = "from smeg.edges.underlay.nat64 import advertised_prefixes; print(*advertised_prefixes())"
-        assert host.run([sys.executable, "-c", ask]).stdout.split() == ["2001:db8:64::/64"]
+        assert call_on(host, advertised_prefixes) == (IPv6Network("2001:db8:64::/64"),)
 
 
 @given(st.binary(max_size=200))

@@ -1,0 +1,102 @@
+"""The parts of the firewall tests that run on a host of their own, because they read or change its firewall."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from ipaddress import ip_network
+
+from smeg.edges.firewalls import nftables
+from smeg.edges.firewalls.direct_access import DirectAccessCheck
+from smeg.edges.firewalls.nftables import NftablesTable
+from smeg.edges.firewalls.opening import Firewalls
+from smeg.errors import Problem
+from smeg.host.nft_text import chain
+from smeg.model.host_setup.firewall_openings import Opening
+
+
+def check_that_a_table_is_restored() -> None:
+    def nft(*words):
+        return subprocess.run(["nft", *words], capture_output=True, text=True).stdout
+
+    def listing():
+        return nft("--handle", "list", "table", "inet", "smeg-test")
+
+    rules = chain("test", ["tcp dport 22 accept"])
+    table = NftablesTable("inet", "smeg-test")
+    assert table.ensure(rules) == ""
+    loaded = listing()
+    nft("add table inet other")
+    assert table.ensure(rules) == "", "a change of another table is no reason to write"
+    assert listing() == loaded, "a change of another table is no reason to write"
+
+    for damage in ("flush ruleset", "flush table inet smeg-test", "add rule inet smeg-test test drop"):
+        nft(damage)
+        assert table.ensure(rules) == "", damage
+        assert "dport 22" in listing(), damage
+        assert "drop" not in listing(), damage
+
+    def run_then_flush(*arguments):
+        """A firewall that restarts may flush the rules a second time, right after the table was restored."""
+        nftables.run = run
+        result = run(*arguments)
+        nft("flush ruleset")
+        return result
+
+    run, nftables.run = nftables.run, run_then_flush
+    rules = chain("test", ["tcp dport 80 accept"])
+    table.ensure(rules)
+    assert table.ensure(rules) == "", "removed between loading and listing"
+    assert "dport 80" in listing(), "removed between loading and listing"
+
+    rules = chain("test", ["tcp dport 443 accept"])
+    assert table.ensure(rules, update="no command") == "", "a failed update replaces all"
+    assert "dport 443" in listing(), "a failed update replaces all"
+    assert table.ensure(chain("test", ["no rule"])), "an error leaves the table"
+    assert "dport 443" in listing(), "an error leaves the table"
+    assert table.ensure("") == ""
+    assert not table.exists()
+
+    programs = []
+    nftables.run = lambda *arguments, **named: programs.append(arguments) or run(*arguments, **named)
+    nft("add table netdev smeg-test")
+    assert table.is_intact()
+    assert not table.exists()
+    assert nftables.has_table("netdev", "smeg-test")
+    nft("add table inet smeg-test")
+    assert table.exists(), "whether a table exists is known without a child process"
+    assert not programs, "whether a table exists is known without a child process"
+    assert not table.is_intact()
+
+
+def direct_access_problems(interface: str, subnet: str) -> tuple[list[Problem], list[str]]:
+    """The problems, and the reasons why a firewall could not be read."""
+    check = DirectAccessCheck()
+    check.check({interface: [ip_network(subnet)], "smeg-other": []})
+    assert all(each.subnets == (subnet,) for each in check.problems)
+    return check.problems, check.unreadable
+
+
+def open_during_a_reload(interface: str, firewall: str, moment: int) -> tuple[list[Problem], bool]:
+    """Opens the firewall twice. In the first attempt, `firewall` is reloaded before command number `moment`.
+
+    Returns the problems of the second attempt, and whether the first one ran that many commands.
+    """
+    left = moment
+
+    def reload_before_a_command(event, _):
+        nonlocal left
+        if event == "subprocess.Popen" and (left := left - 1) == 0:
+            subprocess.run(["nft", f"flush ruleset; {firewall}"])
+
+    sys.addaudithook(reload_before_a_command)
+    firewalls = Firewalls()
+    request = [Opening(interface, 6, between_members=True)], [interface], True
+    firewalls.ensure(*request)
+    was_reloaded, left = left <= 0, 0
+    return list(firewalls.ensure(*request).values()), was_reloaded
+
+
+def hints_after_opening(interface: str, guarded: tuple[str, ...]) -> list[str]:
+    opening = Opening(interface, 4, False, True, guarded=tuple(map(ip_network, guarded)))
+    return [each.hint for each in Firewalls().ensure([opening], [interface], True).values()]

@@ -1,0 +1,57 @@
+"""The checks of `test_host_watch.py`. They change the network, so they run on a host of their own."""
+
+from __future__ import annotations
+
+import select
+import subprocess
+
+from smeg.edges.netlink.host_watch import AddressWatch, HostWatch, nftables_generation
+
+
+def check_host_watch() -> None:
+    def run(command):
+        return subprocess.run(["sh", "-ec", command], check=True, capture_output=True, text=True).stdout
+
+    # The kernel gives the link an address of its own shortly after it is up.
+    while "fe80" not in run("ip -6 address show dev eth0 scope link"):
+        select.select((), (), (), 0.05)
+    watch = HostWatch()
+
+    def is_reported(command):
+        """The kernel may report an address a moment after `ip` has ended."""
+        run(command)
+        assert select.select(watch.descriptors, (), (), 10)[0], command
+        assert watch.take_changed()
+
+    def is_not_reported(command):
+        run(command)
+        assert not watch.take_changed(), command
+
+    assert not watch.take_changed()
+    is_reported("ip address add 2001:db8::1/64 dev eth0 nodad")
+    for protocol, expect in (("bird", is_not_reported), ("83", is_reported)):
+        is_not_reported(f"ip -6 route add 2001:db8:1::/64 dev eth0 proto {protocol}")
+        expect(f"ip -6 route del 2001:db8:1::/64 dev eth0 proto {protocol}")
+    is_reported("ip -6 rule add from 2001:db8::1 lookup 5 priority 5")
+    is_reported("ip -6 rule del priority 5")
+    if subprocess.run(["nft", "list", "tables"]).returncode == 0:
+        before = nftables_generation()
+        is_reported("nft add table inet f")
+        assert nftables_generation() > before
+    watch.close()
+    assert watch.descriptors == ()
+    assert not watch.take_changed()
+
+
+def check_address_watch() -> None:
+    watch = AddressWatch()
+    assert not watch.take_changed()
+    for what in ("add", "del"):
+        subprocess.run(["ip", "address", what, "192.0.2.7/32", "dev", "eth0"], check=True)
+        readable, _, _ = select.select(watch.descriptors, (), (), 10)
+        assert readable, what
+        assert watch.take_changed(), what
+        assert not watch.take_changed()
+    watch.close()
+    assert watch.descriptors == ()
+    assert not watch.take_changed()

@@ -1,0 +1,61 @@
+"""The parts of the transport tests that need a process of their own."""
+
+from __future__ import annotations
+
+import os
+import random
+import time
+
+import zmq
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import Secret, new_secret, x25519_public
+from smeg.edges.gossip.events import Reason
+from smeg.edges.gossip.transport import Transport
+from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.schedule import Schedule
+
+
+def reasons_of_failed_dials(hosts: list[str]) -> dict[str, Reason]:
+    transport = Transport(Secret(bytes(31) + bytes([8])), "*", 0, Limits(connect=30.0, answer=30.0), random.Random(1))
+    for place, host in enumerate(hosts, 1):
+        transport.dial(place.to_bytes(32, "big"), (Endpoint(host, 5),), time.monotonic())
+    reasons = {}
+    while len(reasons) < len(hosts):
+        zmq.zmq_poll([(transport.descriptor(), zmq.POLLIN)], 10)
+        # While the test waits for another node, the refusing node is dialled again and refuses again.
+        for event in [*transport.receive(time.monotonic()).events, *transport.act(Schedule(time.monotonic()))]:
+            reasons.setdefault(event.endpoint.host, event.reason)
+    return reasons
+
+
+def claim_routing_ids(first_numbers: list[int]) -> None:
+    """Clients claim the routing ids that follow these numbers, and then others connect. The process must survive."""
+    curve = new_secret(os.urandom)
+    server = Transport(curve, "127.0.0.1", 0, Limits(), random.Random(1))
+    context = zmq.Context()
+    dealers = []
+
+    def connect(claim):
+        dealer = context.socket(zmq.DEALER)
+        dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
+        dealer.curve_serverkey = x25519_public(curve)
+        if claim:
+            dealer.setsockopt(zmq.ROUTING_ID, claim)
+        dealer.connect(f"tcp://127.0.0.1:{server.port}")
+        dealer.send_multipart([b"abc", b"J", b"x"])
+        dealers.append(dealer)
+        heard = len(dealers)
+        deadline = time.monotonic() + 60
+        while sum(server.counters().get(name, 0) for name in ("messages-in", "dropped-claimed-id")) < heard:
+            assert time.monotonic() < deadline
+            zmq.zmq_poll([(server.descriptor(), zmq.POLLIN)], 10)
+            server.receive(time.monotonic())
+
+    for first in first_numbers:
+        for number in range(3):
+            connect(b"\0" + (first + number).to_bytes(4, "big"))
+    for _ in range(6):
+        connect(b"")
+    context.destroy(linger=0)
+    server.close()

@@ -1,0 +1,16 @@
+"""Runs a hook to its end as the daemon does, for a test in which the owner of the hook exits afterwards."""
+
+from __future__ import annotations
+
+import time
+
+from smeg.edges.system.hook_run import HookRun
+from smeg.errors import Problem
+from smeg.model.host_setup.hooks import Hook, command
+
+
+def run_hook(line: str) -> Problem | None:
+    run = HookRun(Hook.POST_UP, [command(line)], {}, 60.0, time.monotonic())
+    while not run.poll(time.monotonic()):
+        time.sleep(0.01)
+    return run.problem
