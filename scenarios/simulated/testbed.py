@@ -245,7 +245,7 @@ class SimulatedTestbed:
             return
         for prefix in packets.moved(host, mesh, plan):
             for to in (prefix[0], prefix[-1]):
-                if circle := packets.circle(host, to):
+                if circle := packets.find_loop(host, to):
                     self._observer.report_loop(circle)
 
     def _reports(self, host: str, mesh: str) -> MeshReports:

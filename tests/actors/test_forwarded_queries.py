@@ -29,7 +29,7 @@ class Bench:
     def send(self, name="www.example.org", is_endpoint=False):
         query = dns.message.make_query(name, "A")
         received = ReceivedQuery(query.to_wire(), ip_address("::1"), False, self.answers.append)
-        self.queries.pass_on(ToUpstream(query, is_endpoint=is_endpoint), received, self.now)
+        self.queries.forward(ToUpstream(query, is_endpoint=is_endpoint), received, self.now)
 
     def step(self):
         select.select([self.queries.forwarder.descriptor], [], [], 0.01)

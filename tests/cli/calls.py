@@ -6,7 +6,7 @@ import re
 
 import click
 
-from actors.daemon import main as node
+from actors.program import main as node
 from scenarios.run import main as scenario
 from smeg.api.main import main as api
 from smeg.cli.main import main as cli

@@ -53,7 +53,7 @@ class Link:
         while self.now < started + seconds and not until():
             if used:
                 self.paths.used([ONE], MTU, self.now)
-            echoes, self.deadline = act_until_settled(self.paths.due, self.now)
+            echoes, self.deadline = act_until_settled(self.paths.take_due, self.now)
             for echo in echoes:
                 self.sent += 1
                 self.sizes.add(echo.size)

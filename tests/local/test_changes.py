@@ -75,7 +75,7 @@ def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately
 
 def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undone() -> None:
     context = context_of(MESH, OWN, root_seed=MESH.root)
-    context.progress.state = State.ACTIVE
+    context.lifecycle.state = State.ACTIVE
     requests, committer = (
         CommandQueue(Behaviours(context, MeshSettings("own", RoleSetting.PEER, ()))),
         context.committer,
@@ -84,9 +84,9 @@ def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undo
         requests.add(m.Request(request_id, "root-forget", {}))
     requests.run_next(0.0)
     assert [type(message) for message in committer.act(Schedule(0.0))] == [m.SaveMesh]
-    assert not requests.is_next_due(Schedule(0.0))
+    assert not requests.poll_next_due(Schedule(0.0))
     assert committer.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
-    assert requests.is_next_due(Schedule(0.0))
+    assert requests.poll_next_due(Schedule(0.0))
     requests.run_next(0.0)
     (second,) = committer.act(Schedule(0.0))
     assert second.forget_root

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.daemon import read_config
+from actors.node.config_file import read_config
 from smeg.edges.system.command_sequence import MAX_OUTPUT
 from smeg.edges.system.hook_run import HookRun, check_trusted
 from smeg.errors import LocalError

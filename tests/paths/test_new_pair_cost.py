@@ -51,15 +51,15 @@ def test_a_new_pair_gets_its_direct_path_and_its_key_with_few_messages_and_polls
 
 @pytest.mark.slow
 def test_the_paths_that_are_not_looked_at_again_are_unchanged(monkeypatch) -> None:
-    updated, sizes = PathReport.updated, []
+    recompute, sizes = PathReport._recompute, []
 
-    def checked(report: PathReport):
-        paths = updated(report)
+    def checked(report: PathReport, *inputs):
+        paths = recompute(report, *inputs)
         sizes.append(len(paths))
         assert paths == report.all()
         return paths
 
-    monkeypatch.setattr(PathReport, "updated", checked)
+    monkeypatch.setattr(PathReport, "_recompute", checked)
     stage = started_stage({"open": 2, "home": 2, "phone": 1}, seed=0)
     pairs = list(combinations(stage.hosts, 2))
     talk(stage, pairs, 2.0)

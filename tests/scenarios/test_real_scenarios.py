@@ -159,7 +159,7 @@ def test_links_are_cut_slowed_and_lossy_as_they_are_set(able: KernelFeatures) ->
         pytest.skip(f"not all of it can be done here: {able}")
     with World() as world:
         one, two, three = (world.host(name) for name in ("one", "two", "three"))
-        underlay = Underlay(world, [one, two, three], able.netem, can_delay=True)
+        underlay = Underlay(world, [one, two, three], able.netem, slows=True)
         links = underlay.links
 
         def apply(**changes: object) -> None:
