@@ -67,11 +67,14 @@ def test_a_reader_takes_every_odd_body(mesh: MeshWithLiar, declared: str) -> Non
 
 
 def test_an_unknown_field_is_ignored_however_deep_it_is(mesh: MeshWithLiar) -> None:
+    differing = []
     for declared, read in READERS.items():
         _, valid = example(mesh, declared)
         # The names in `held-for` are claims, and not fields.
-        if valid.startswith((b"[{", b"{")) and declared != "held-for":
-            assert read(valid.replace(b"{", b'{"later":%b,' % DEEP[0], 1)) == read(valid), declared
+        has_fields = valid.startswith((b"[{", b"{")) and declared != "held-for"
+        if has_fields and read(valid.replace(b"{", b'{"later":%b,' % DEEP[0], 1)) != read(valid):
+            differing.append(declared)
+    assert differing == []
 
 
 @pytest.mark.slow

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 from smeg.ports import in_words, inviter_ports, peer_ports
 
 ROOT = Path(__file__).parent.parent
@@ -22,6 +24,8 @@ def test_the_table_of_ports_has_the_required_ones() -> None:
     assert required == set(inviter_ports())
 
 
-def test_the_pages_for_the_first_machine_list_all_its_ports() -> None:
-    for page in ("README.md", "docs/start/tutorial.md", "docs/guides/firewall.md", "docs/guides/nat-traversal.md"):
-        assert in_words(inviter_ports()) in " ".join((ROOT / page).read_text().split()), page
+@pytest.mark.parametrize(
+    "page", ["README.md", "docs/start/tutorial.md", "docs/guides/firewall.md", "docs/guides/nat-traversal.md"]
+)
+def test_the_pages_for_the_first_machine_list_all_its_ports(page: str) -> None:
+    assert in_words(inviter_ports()) in " ".join((ROOT / page).read_text().split())

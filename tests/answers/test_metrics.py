@@ -86,13 +86,13 @@ def test_a_histogram_counts_the_values_up_to_each_bound(observed: list[float]) -
     assert values(samples, "took_seconds_sum") == [pytest.approx(sum(observed))]
 
 
-def test_names_keep_to_the_conventions() -> None:
-    for family in FAMILIES:
-        assert re.fullmatch(r"smegmesh_[a-z_]+", family.name)
-        assert (family.kind == "counter") == family.name.endswith("_total"), family.name
-        bare = family.name.removesuffix("_total")
-        assert not family.unit or bare.endswith(family.unit), family.name
-        assert family.meaning.endswith("."), family.name
+@pytest.mark.parametrize("family", FAMILIES, ids=lambda family: family.name)
+def test_names_keep_to_the_conventions(family) -> None:
+    assert re.fullmatch(r"smegmesh_[a-z_]+", family.name)
+    assert (family.kind == "counter") == family.name.endswith("_total")
+    bare = family.name.removesuffix("_total")
+    assert not family.unit or bare.endswith(family.unit)
+    assert family.meaning.endswith(".")
 
 
 # The values.

@@ -104,26 +104,35 @@ def test_every_command_has_an_operation_with_a_field_for_each_option(name: str) 
     operation = operations()[OTHER_NAMES.get(name, name.replace("-", "_"))]
     known = {one["name"] for one in operation.get("parameters", ())}
     known |= schema_of(operation.get("requestBody", {})).get("properties", {}).keys()
+    missing = []
     for parameter in COMMANDS[name].params:
         option = max(parameter.opts, key=len)
         if isinstance(parameter, click.Option) and not {option, f"{name} {option}"} & ELSEWHERE.keys():
             # An option that can be repeated is a list with a name in the plural.
             word = option.removeprefix("--").replace("-", "_")
-            assert any(field.startswith(word) for field in known), option
+            if not any(field.startswith(word) for field in known):
+                missing.append(option)
+    assert missing == []
 
 
 def test_every_operation_that_changes_something_says_whether_it_did() -> None:
+    says, changes = set(), set()
     for name, operation in operations().items():
         answer = schema_of(operation["responses"][min(operation["responses"])])
-        changes = operation["method"] != "get" and name not in CHANGE_NOTHING
-        assert ("changed" in answer.get("required", ())) == changes, name
+        if "changed" in answer.get("required", ()):
+            says.add(name)
+        if operation["method"] != "get" and name not in CHANGE_NOTHING:
+            changes.add(name)
+    assert says == changes
 
 
 def test_every_list_in_an_answer_is_always_there() -> None:
+    optional = []
     for name, schema in described_api()["components"]["schemas"].items():
         if not name.startswith("Old") and not name.endswith("Body"):
             lists = {field for field, each in schema["properties"].items() if "'array'" in repr(each)}
-            assert lists <= set(schema.get("required", ())), name
+            optional += [f"{name}.{field}" for field in lists - set(schema.get("required", ()))]
+    assert optional == []
 
 
 def test_a_field_is_described_by_its_docstring_also_if_it_is_inherited() -> None:

@@ -60,8 +60,8 @@ def test_the_help_lists_every_command_with_the_first_sentence_of_its_own_help(
     words: list[str], group: click.Group
 ) -> None:
     shown = " ".join(CliRunner().invoke(main, words, terminal_width=80).stdout.split())
-    for name, command in subcommands(group).items():
-        assert f" {name} {first_sentence(command)}" in shown
+    entries = [f" {name} {first_sentence(command)}" for name, command in subcommands(group).items()]
+    assert [entry for entry in entries if entry not in shown] == []
 
 
 def test_every_command_in_the_folder_is_in_the_table_or_in_a_group() -> None:

@@ -40,36 +40,42 @@ ALL_TRIED = [
 ]
 
 
-def parse(line: str) -> None:
+def parse_error(line: str) -> str | None:
     """Parse a command line completely, without running the command."""
     command, words = main, [PLACEHOLDERS.get(word, word.lower()) for word in line.split()]
-    while isinstance(command, click.Group) and words and not words[0].startswith("-"):
-        command = subcommands(command)[words.pop(0)]
-    with suppress(click.exceptions.Exit):
-        command.make_context(line, words)
-    if command.name == "manual":
-        assert CliRunner().invoke(main, line.split()).exit_code == 0
+    try:
+        while isinstance(command, click.Group) and words and not words[0].startswith("-"):
+            command = subcommands(command)[words.pop(0)]
+        with suppress(click.exceptions.Exit):
+            command.make_context(line, words)
+    except (KeyError, click.UsageError) as error:
+        return repr(error)
+    if command.name == "manual" and (result := CliRunner().invoke(main, line.split())).exit_code:
+        return result.output or "the manual failed"
+    return None
 
 
-def test_every_suggested_command_parses(daemon: CannedDaemon) -> None:
-    suggested = set()
-    for typed in ALL_TRIED:
-        error = run(daemon, *typed.split()).stderr.splitlines()[0]
-        assert advice_for(typed.split()) in error.replace("sudo ", "")
-        suggested |= set(re.findall(r"smeg-cli ([^`]+)`", error))
+def test_every_suggested_command_is_shown_and_parses(daemon: CannedDaemon) -> None:
+    errors = {typed: run(daemon, *typed.split()).stderr.splitlines()[0] for typed in ALL_TRIED}
+    without_advice = {
+        typed: error for typed, error in errors.items() if advice_for(typed.split()) not in error.replace("sudo ", "")
+    }
+    assert without_advice == {}
+    suggested = {line for error in errors.values() for line in re.findall(r"smeg-cli ([^`]+)`", error)}
     assert suggested >= set(SUGGESTIONS)
-    for line in suggested:
-        assert advice_for(line.split()) is None
-        parse(line)
+    assert [line for line in suggested if advice_for(line.split()) is not None] == []
+    assert {line: error for line in suggested if (error := parse_error(line))} == {}
 
 
 def test_no_tried_word_hides_a_command() -> None:
-    for first, *rest in map(str.split, ALL_TRIED):
+    def hides_a_command(first: str, *rest: str) -> bool:
         command = ALL_COMMANDS.get(first)
         if isinstance(command, click.Group) or not rest or rest[0].startswith("--"):
-            assert mistake("smeg-cli", [first, *rest])
-        elif command is not None:
-            assert "mesh" not in [each.name for each in command.params], "a mesh may have any name"
+            return not mistake("smeg-cli", [first, *rest])
+        # A mesh may have any name.
+        return command is not None and "mesh" in [each.name for each in command.params]
+
+    assert [typed for typed in ALL_TRIED if hides_a_command(*typed.split())] == []
 
 
 @pytest.mark.parametrize(

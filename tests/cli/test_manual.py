@@ -95,12 +95,12 @@ def test_the_script_is_one_that_the_shell_takes(shell: str, tmp_path: Path) -> N
 
 def test_the_manual_has_every_command_and_every_option() -> None:
     page = manual_page(main, "smeg-cli")
+    expected = []
     for name, command in ALL_COMMANDS.items():
         for inner in subcommands(command) if isinstance(command, click.Group) else [""]:
-            assert f".SS {f'{name} {inner}'.strip()}".replace("-", "\\-") in page
-        for option in command.params:
-            if isinstance(option, click.Option):
-                assert option.opts[0].replace("-", "\\-") in page
+            expected.append(f".SS {name} {inner}".strip())
+        expected += [option.opts[0] for option in command.params if isinstance(option, click.Option)]
+    assert [text for text in expected if text.replace("-", "\\-") not in page] == []
     assert CliRunner().invoke(main, ["manual"]).stdout == page
 
 

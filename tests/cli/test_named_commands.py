@@ -69,5 +69,5 @@ def test_commands_and_pages_in_messages_and_help_texts_exist() -> None:
                     wrong.append(f"{file.relative_to(ROOT)}: {program} {' '.join(words)}: {problem}")
     assert wrong == []
     assert pages >= {"dns", "configuration", "scenarios"}
-    for page in pages:
-        assert re.match(r"(<!--.*-->\n)?# ", CliRunner().invoke(cli, ["manual", page]).stdout)
+    shown = {page: CliRunner().invoke(cli, ["manual", page]).stdout for page in pages}
+    assert [page for page, text in shown.items() if not re.match(r"(<!--.*-->\n)?# ", text)] == []

@@ -52,9 +52,13 @@ def all_fields(hint: Any) -> Iterator[tuple[str, Field]]:
 
 @each_command
 def test_a_list_in_an_answer_is_neither_left_out_nor_null(command: Command[Any, Any]) -> None:
-    for name, field in all_fields(command.answer):
-        if list in map(get_origin, (field.type, *get_args(field.type))):
-            assert (field.is_required, get_origin(field.type)) == (True, list), name
+    optional = [
+        name
+        for name, field in all_fields(command.answer)
+        if list in map(get_origin, (field.type, *get_args(field.type)))
+        and (field.is_required, get_origin(field.type)) != (True, list)
+    ]
+    assert optional == []
 
 
 def test_unknown_arguments_and_nulls_are_ignored() -> None:

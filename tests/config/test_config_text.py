@@ -66,10 +66,9 @@ def test_a_file_that_is_made_sets_nothing_until_its_lines_are_uncommented() -> N
 
 def test_it_has_every_key_with_its_meaning_unit_and_default() -> None:
     text = " ".join(line.removeprefix("# ") for line in commented(BASE).splitlines())
-    for key in KEYS:
-        assert f"#{key.name}: " in text
-        assert key.meaning in text
-        assert not key.type.unit or f"{key.type.expected}, in {key.type.unit}." in text
+    expected = [part for key in KEYS for part in (f"#{key.name}: ", key.meaning)]
+    expected += [f"{key.type.expected}, in {key.type.unit}." for key in KEYS if key.type.unit]
+    assert [part for part in expected if part not in text] == []
 
 
 texts = st.text(st.characters(categories=["L", "N", "P", "S", "Zs"]), min_size=1, max_size=12).filter(str.isprintable)

@@ -24,12 +24,10 @@ def test_every_key_of_its_configuration_is_there() -> None:
 
 def test_every_command_that_it_had_is_there_with_its_options() -> None:
     there = "\n".join(row.split("|")[1] for row in COMMAND_TABLE.splitlines()[2:])
-    for command in {*NOW_POSITIONAL, *REMOVED_OPTIONS, *RENAMED_COMMANDS} - {"members", "put-service"}:
-        assert f"`{command}" in there
-    for arguments in (*NOW_POSITIONAL.values(), *REMOVED_OPTIONS.values()):
-        for option in arguments:
-            assert option.startswith("--") or option in there, option
-    assert all(field in there for field in OLD_FIELDS)
+    commands = {*NOW_POSITIONAL, *REMOVED_OPTIONS, *RENAMED_COMMANDS} - {"members", "put-service"}
+    arguments = [each for listed in (*NOW_POSITIONAL.values(), *REMOVED_OPTIONS.values()) for each in listed]
+    expected = [f"`{command}" for command in commands] + [each for each in arguments if not each.startswith("--")]
+    assert [text for text in (*expected, *OLD_FIELDS) if text not in there] == []
 
 
 def test_every_path_of_its_api_is_there() -> None:

@@ -22,12 +22,14 @@ def node() -> Behaviours:
     return Behaviours(context_of(mesh, mesh.founder("own")), MeshSettings("own", RoleSetting.PEER, ()))
 
 
-def test_every_command_has_a_function(node: Behaviours) -> None:
+MESH_COMMANDS = [command for command in COMMANDS if command.actor == "mesh" and command is not TEST_PORTS]
+
+
+@pytest.mark.parametrize("command", MESH_COMMANDS, ids=lambda command: command.name)
+def test_every_command_has_a_function(node: Behaviours, command) -> None:
     assert HANDLER_MODULES, "importing them registers their handlers"
     dns_commands = DnsRecordCommands(node.context, "smeg", ())
-    for command in COMMANDS:
-        if command.actor == "mesh" and command is not TEST_PORTS:
-            assert callable(handler_for(command, node.context, (*node.with_commands, dns_commands)))
+    assert callable(handler_for(command, node.context, (*node.with_commands, dns_commands)))
 
 
 @pytest.mark.parametrize("count", [0, 2])
