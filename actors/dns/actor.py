@@ -227,7 +227,7 @@ class DnsActor(Actor):
             return []
         self._short_names_at = now + SHORT_NAMES_INTERVAL
         decision = self._short_names.decide(now)
-        self._zone.set_short_names({label: name.mesh for label, name in decision.given.items()})
+        self._zone.set_short_names({label: name.mesh for label, name in decision.assigned.items()})
         self._short_names_version, self._decision = self._zone.version, decision
         return self._short_names.report(decision.clashes)
 

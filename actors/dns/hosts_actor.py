@@ -161,10 +161,10 @@ class HostsActor(Actor):
         meshes, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
         long_names = [(name, usable(addresses, clashing)) for name, addresses in self._zone.fqdn_entries()]
         names = without_addresses_in(clashing, self._zone.host_entries())
-        owners = {(name.label, name.mesh) for name in decision.given.values()}
+        owners = {(name.label, name.mesh) for name in decision.assigned.values()}
         # The first entry with a label gets the short name.
         names.sort(key=lambda entry: (entry[0], ids[entry[1]]) not in owners)
-        withheld = {label for label, _, _ in names} - decision.given.keys()
+        withheld = {label for label, _, _ in names} - decision.assigned.keys()
         try:
             return self._file.write(names, meshes, withheld, now, long_names=long_names)
         except LocalError:
@@ -175,6 +175,6 @@ class HostsActor(Actor):
 
     def _clashes(self, decision: Decision) -> list[m.ShortNameClash]:
         """The conflicts of short names: those in `decision`, and those with foreign lines of the file."""
-        left_out = [name for label, name in decision.given.items() if label not in self._file.short_names]
+        left_out = [name for label, name in decision.assigned.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
         return [*found.values(), *(clash for clash in decision.clashes if clash.long not in found)]

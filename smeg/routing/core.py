@@ -91,14 +91,14 @@ class RoutingTable(Scheduled):
                     self._restore_distances(facts.annexes.get(self._own, {}), now)
             case m.LivenessChanged():
                 routed = self._mark_changed(message.mesh)
-                routed.lost.set_liveness(message)
-                routed.received.set_pruned(routed.lost.keys, now)
+                routed.unusable.set_liveness(message)
+                routed.received.set_pruned(routed.unusable.keys, now)
                 routed.ipv4.set_down(message.down, now)
                 routed.faulty_exits.down = message.down
             case m.TunnelsPolled(mesh) if mesh in self._meshes:
-                has_lost_member = self._meshes[mesh].lost.set_tunnels(message)
+                has_lost_member = self._meshes[mesh].unusable.set_tunnels(message)
                 if has_lost_member:
-                    self._mark_changed(mesh).received.set_pruned(self._meshes[mesh].lost.keys, now)
+                    self._mark_changed(mesh).received.set_pruned(self._meshes[mesh].unusable.keys, now)
             case m.OwnCertificates():
                 self._mark_changed(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():
