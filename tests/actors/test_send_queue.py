@@ -142,7 +142,7 @@ def test_empty_sockets_end_the_wait_only_after_the_sending(queue) -> None:
     assert catch_ups.poll_replies(0, is_more_waiting=False) == [m.CaughtUp(MESH, 2.0, {PEER: 1.0}, 3.0)]
 
 
-def test_a_replaceable_message_gives_way_only_to_the_next_replaceable_one(queue) -> None:
+def test_a_replaceable_message_yields_only_to_the_next_replaceable_one(queue) -> None:
     payloads = [pack(PayloadKind.REFRESH, [bytes([number])]) for number in range(4)]
     for payload, is_replaceable in zip(payloads, (True, False, True, False), strict=True):
         queue.put(m.Spread(MESH, HEARTBEAT, tuple(CLIENTS[:3]), payload, is_replaceable))

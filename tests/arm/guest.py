@@ -1,4 +1,4 @@
-"""An emulated ARM machine on the wire of a test bed. It boots its own kernel, and takes commands over ssh."""
+"""An emulated ARM machine on the link of a test network. It boots its own kernel, and takes commands over ssh."""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ def wait_until_it_has_given_way(office, broken, other, code):
     assert "exit-avoided" in codes(office.laptop, "notes")
 
 
-def test_an_exit_without_resolver_gives_way_and_comes_back(world):
+def test_an_exit_without_resolver_fails_over_and_comes_back(world):
     office, used, other = two_exits(world)
     cut_off(office, used, RESOLVER)
     wait_until_it_has_given_way(office, used, other, "exit-no-resolver")
@@ -55,7 +55,7 @@ def test_an_exit_without_resolver_gives_way_and_comes_back(world):
 
 
 @pytest.mark.long
-def test_an_exit_without_internet_gives_way_but_serves_the_user_who_names_it(world):
+def test_an_exit_without_internet_fails_over_but_serves_the_user_who_names_it(world):
     office, used, other = two_exits(world)
     cut_off(office, used, ",".join(SITES))
     wait_until_it_has_given_way(office, used, other, "exit-no-internet")
@@ -66,7 +66,7 @@ def test_an_exit_without_internet_gives_way_but_serves_the_user_who_names_it(wor
 
 
 @pytest.mark.long
-def test_an_exit_without_default_route_gives_way(world):
+def test_an_exit_without_default_route_fails_over(world):
     office, used, other = two_exits(world)
     gateway = FIXED[f"resolver.{used.name}", 4]
     kept = (f"ip route add {each} via {gateway}" for each in (RESOLVER, "198.18.0.0/16"))

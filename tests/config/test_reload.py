@@ -214,7 +214,7 @@ def test_both_checks_and_a_reload_give_a_remark_on_an_unknown_mesh(pair: tuple[D
     assert "settings for a mesh that this node is not in" in one.log()
 
 
-def test_a_file_with_a_mistake_changes_nothing_and_is_a_problem_until_it_is_mended(pair: tuple[Daemon, Daemon]) -> None:
+def test_a_file_with_a_mistake_changes_nothing_and_is_a_problem_until_it_is_fixed(pair: tuple[Daemon, Daemon]) -> None:
     _, two = pair
     right = two.config.read_text()
     two.config.write_text(right + "mtu: 12\nnmae: x\nname: renamed-by-mistake\n")

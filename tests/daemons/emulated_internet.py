@@ -1,4 +1,4 @@
-"""A host that plays the internet for devices and exits."""
+"""A host that emulates the internet for devices and exits."""
 
 from __future__ import annotations
 

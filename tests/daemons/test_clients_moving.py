@@ -1,4 +1,4 @@
-"""Simulated clients and their relays. `scenarios/library/peer-of-a-client-dies.yaml` plays what happens when a relay
+"""Simulated clients and their relays. `scenarios/library/peer-of-a-client-dies.yaml` shows what happens when a relay
 dies."""
 
 from __future__ import annotations

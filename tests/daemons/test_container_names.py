@@ -1,4 +1,4 @@
-"""A server with only a hosts file answers the DNS queries of its containers. Namespaces on bridges play them.
+"""A server with only a hosts file answers the DNS queries of its containers. Namespaces on bridges emulate them.
 
 The server has a firewall, a strict `rp_filter`, and a DNS server of its own at port 53. The member `gate` is an exit,
 and is the DNS server of an office. Each DNS server answers every name with another address.

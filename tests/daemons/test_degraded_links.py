@@ -1,6 +1,6 @@
-"""Four peers with WireGuard in the kernel, on lines that netem makes slow, lossy, out of order, or narrow and full.
+"""Four peers with WireGuard in the kernel, on links that netem makes slow, lossy, out of order, or narrow and full.
 
-Each line is used for some minutes, so `make test-kernel` gives these tests the quick clock.
+Each link is used for some minutes, so `make test-kernel` gives these tests the quick clock.
 """
 
 from __future__ import annotations

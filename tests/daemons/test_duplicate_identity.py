@@ -1,4 +1,4 @@
-"""A real daemon in a clone of a running machine gives way, returns, or becomes a new member."""
+"""A real daemon in a clone of a running machine pauses, returns, or becomes a new member."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def world() -> Iterator[World]:
 def start_as_clone(copy: Node, original: Node) -> None:
     shutil.copytree(original.host.folder / "state", copy.host.folder / "state")
     copy.start()
-    wait_for_value("the clone gives way", lambda: (states(copy), copy.problems()), (["paused"], ["second-daemon"]), 10)
+    wait_for_value("the clone pauses", lambda: (states(copy), copy.problems()), (["paused"], ["second-daemon"]), 10)
 
 
 def states(node: Node) -> list[str]:
@@ -52,7 +52,7 @@ def test_a_clone_behind_nat_leaves_the_traffic_to_the_original_until_that_is_gon
     wait_for_value("no alarm remains", admin.problems, [], 10)
 
 
-def test_a_clone_of_the_only_peer_gives_way_and_can_be_stopped(world: World) -> None:
+def test_a_clone_of_the_only_peer_pauses_and_can_be_stopped(world: World) -> None:
     admin, copy = (Node(world.host(name), "dry-run") for name in ("admin", "copy"))
     admin.start()
     admin.call("new-mesh", name=MESH)

@@ -1,4 +1,4 @@
-"""Of two daemons with the keys of one node, the later one gives way for as long as the other answers."""
+"""Of two daemons with the keys of one node, the later one pauses for as long as the other answers."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def published(observer: Host, member: Host) -> set[str]:
 @pytest.mark.slow_variations
 @ROLES
 @pytest.mark.parametrize("seed", [1, 2])
-def test_a_clone_gives_way_says_so_and_the_original_goes_on(role: str, seed: int) -> None:
+def test_a_clone_pauses_says_so_and_the_original_goes_on(role: str, seed: int) -> None:
     world = mesh_of({}, {}, {"role": role}, seed=seed)
     admin, _, original, _ = world.hosts
     before = published(admin, original)
@@ -119,7 +119,7 @@ def test_a_clone_of_the_only_peer_finds_the_original_at_its_address() -> None:
     assert not world.run(200.0, lambda: states(copy) != {"paused"})
 
 
-def test_a_clone_gives_way_in_all_its_meshes_and_cannot_leave_them_for_the_original() -> None:
+def test_a_clone_pauses_in_all_its_meshes_and_cannot_leave_them_for_the_original() -> None:
     world = mesh_of({}, {})
     enter(world.hosts[:2], "second")
     world.run(10.0)
@@ -153,7 +153,7 @@ def test_the_clock_of_the_clone_does_not_matter(offset: float) -> None:
 
 
 @ROLES
-def test_a_machine_that_was_moved_or_restarted_never_gives_way(role: str) -> None:
+def test_a_machine_that_was_moved_or_restarted_never_pauses(role: str) -> None:
     world = mesh_of({}, {"role": role})
     world.hosts[1].crash()
     moved = clone(world.hosts[1], role=role)

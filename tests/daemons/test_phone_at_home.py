@@ -1,4 +1,4 @@
-"""A peer behind a home router shares its network, and `wg-quick` plays a phone on a narrow mobile network.
+"""A peer behind a home router shares its network, and `wg-quick` emulates a phone on a narrow mobile network.
 
 The router forwards only its UDP port 443, and has no hairpin NAT. It knows the NAS as `nas.lan`.
 """

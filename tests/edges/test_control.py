@@ -129,7 +129,7 @@ def test_a_second_daemon_is_refused_and_the_first_keeps_its_socket(path: Path) -
     ControlServer(path).close()
 
 
-def test_a_folder_that_others_can_enter_is_refused_and_not_mended(path: Path) -> None:
+def test_a_folder_that_others_can_enter_is_refused_and_not_fixed(path: Path) -> None:
     path.parent.mkdir()
     path.parent.chmod(0o755)
     with pytest.raises(LocalError) as caught:

@@ -179,7 +179,7 @@ print("ok", len(saved))
 """
 
 
-def test_a_file_size_limit_fails_the_save_and_lifting_it_mends_everything(tmp_path: Path) -> None:
+def test_a_file_size_limit_fails_the_save_and_lifting_it_fixes_everything(tmp_path: Path) -> None:
     keep(tmp_path / "state", mesh(documents=(b"before",)))
     script = f"""{SHORT}
 import resource
@@ -234,7 +234,7 @@ first.close()
 """
 
 
-def test_a_full_disk_fails_the_save_and_space_mends_everything(tmp_path: Path) -> None:
+def test_a_full_disk_fails_the_save_and_space_fixes_everything(tmp_path: Path) -> None:
     assert on_small_disk(SEED_STATE + SHORT + BALLAST + FULL, tmp_path).startswith("ok")
 
 

@@ -63,7 +63,7 @@ def test_the_mode_is_exact_whatever_the_umask(tmp_path: Path, umask: int) -> Non
 
 
 @pytest.mark.parametrize("bit", [0o040, 0o020, 0o010, 0o004, 0o002, 0o001, 0o044])
-def test_a_key_file_with_any_bit_for_others_is_refused_with_the_command_that_mends_it(tmp_path: Path, bit: int) -> None:
+def test_a_key_file_with_any_bit_for_others_is_refused_with_the_command_that_fixes_it(tmp_path: Path, bit: int) -> None:
     path = tmp_path / "a key"
     write_secret(path, Secret(KEY))
     path.chmod(0o600 | bit)

@@ -1,4 +1,4 @@
-"""Packets that arrive as one are passed on by the kernel, unless they may be for different receivers.
+"""The kernel relays packets that GRO has merged, unless they may be for different receivers.
 
 The sender makes the batches itself (UDP_SEGMENT), so the test knows what is in each. They reach the relay as a whole,
 or one by one, to be joined by its device. They leave it one by one, as on a wire.
@@ -117,7 +117,7 @@ def test_a_batch_from_a_device_that_joins_nothing_is_for_one_receiver(own_world,
 
 
 @FAMILIES
-def test_of_joined_packets_the_kernel_takes_only_those_of_a_sole_transfer(own_world, family):
+def test_of_gro_packets_the_kernel_takes_only_those_of_a_sole_transfer(own_world, family):
     relay = Relay(own_world, family, joins=True)
     assert [relay.reached(*full(TO_FIRST, count)) for count in (1, 2, 40)] == ["first"] * 3
     assert relay.reached((TO_SECOND, 112)) == "second", "too short for two"

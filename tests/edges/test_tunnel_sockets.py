@@ -34,7 +34,7 @@ def test_after_the_end_of_a_tunnel_only_a_handshake_begins_another(now):
 
 
 class End:
-    """One end of a tunnel: its sockets, and a socket that plays its WireGuard."""
+    """One end of a tunnel: its sockets, and a socket that emulates its WireGuard."""
 
     def __init__(self, stack):
         self.sent = []

@@ -43,7 +43,7 @@ def test_of_equals_the_first_on_the_path_is_chosen(install):
     assert programs.choose_program("wireguard-go") == first
 
 
-def test_the_bundled_program_gives_way_only_to_a_higher_version(install):
+def test_the_bundled_program_yields_only_to_a_higher_version(install):
     bundled = install("own", "wireguard-go", "echo wireguard-go v0.0.20250522")
     install("first", "wireguard-go", "echo wireguard-go v0.0.20250522")
     assert programs.choose_program("wireguard-go") == bundled

@@ -113,7 +113,7 @@ def test_strangers_get_half_of_the_room_that_members_leave() -> None:
 
 
 @given(st.floats(0.1, 100), st.floats(1, 50), st.lists(st.floats(0, 10), max_size=60))
-def test_an_allowance_never_gives_more_than_its_burst_and_rate(rate: float, burst: float, gaps: list[float]) -> None:
+def test_a_token_bucket_never_gives_more_than_its_burst_and_rate(rate: float, burst: float, gaps: list[float]) -> None:
     allowance = TokenBucket(rate, burst)
     now, taken = 1000.0, 0
     for gap in gaps:
@@ -133,7 +133,7 @@ def test_granted_tokens_are_kept_until_they_are_taken_and_are_bounded() -> None:
     assert sum(allowance.take(300.0) for _ in range(20)) == 3, "what it has saved up, as ever"
 
 
-def test_one_key_cannot_use_up_the_allowance_of_others_and_few_keys_are_remembered() -> None:
+def test_one_key_cannot_use_up_the_token_bucket_of_others_and_few_keys_are_remembered() -> None:
     allowances = TokenBuckets(rate=1.0, burst=1.0, total=TokenBucket(1.0, 3.0), most=2)
 
     assert [allowances.take(b"a", 0.0) for _ in range(9)] == [True] + [False] * 8
@@ -142,7 +142,7 @@ def test_one_key_cannot_use_up_the_allowance_of_others_and_few_keys_are_remember
     assert not allowances.take(b"d", 0.0), "the total is used up"
 
 
-def test_a_key_that_rested_until_its_allowance_was_full_again_is_forgotten_when_others_come() -> None:
+def test_a_key_that_rested_until_its_token_bucket_was_full_again_is_forgotten_when_others_come() -> None:
     allowances = TokenBuckets(rate=1.0, burst=5.0, total=None, most=99)
     for key in (b"a", b"b"):
         assert allowances.take(key, 0.0, 5.0)

@@ -1,7 +1,7 @@
 """A plugin for pytest: the report of a failed test shows the state of its daemons, and names a folder that has more.
 
-A *witness* is something that runs daemons, such as a world. It is questioned when a test fails. A witness that the test
-has made itself is gone by then, so it is questioned while the failure closes it.
+A *source* of evidence is something that runs daemons, such as a world. It is queried when a test fails. A source that
+the test has made itself is gone by then, so it is queried while the failure closes it.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def opened(source: Source) -> None:
 
 
 def closing(source: Source, *, is_judged_later: bool = False) -> None:
-    """Call this before the daemons of a witness are ended. A second call does nothing."""
+    """Call this before the daemons of a source are ended. A second call does nothing."""
     if source in _sources:
         _sources.remove(source)
         if is_judged_later or isinstance(sys.exception(), Exception | pytest.fail.Exception):

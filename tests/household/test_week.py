@@ -31,7 +31,7 @@ def world() -> Iterator[World]:
         yield made
 
 
-def play(household: Household, events: Iterable[Event], patience: float) -> None:
+def run_events(household: Household, events: Iterable[Event], patience: float) -> None:
     week = Week(household, SEED, patience)
     try:
         for event in events:
@@ -61,7 +61,7 @@ def test_on_a_day_with_a_sleeping_laptop_a_hotel_and_a_power_cut_no_machine_says
         Event("ada wakes up in the office, and bo comes home", morning),
         Event("nas loses power", partial(household.lose_power, "nas")),
     ]
-    play(household, events, BUSY * PATIENCE)
+    run_events(household, events, BUSY * PATIENCE)
 
 
 @pytest.mark.long
@@ -70,4 +70,4 @@ def test_on_a_day_with_a_sleeping_laptop_a_hotel_and_a_power_cut_no_machine_says
 def test_in_a_week_of_everyday_events_no_machine_says_a_false_word(world: World, server: str) -> None:
     print(f"to repeat this run: make week SERVER={server} SEED={SEED} EVENTS={EVENTS}")
     household = Household(world, server, PROGRAMS)
-    play(household, islice(endless(household, SEED), EVENTS), PATIENCE)
+    run_events(household, islice(endless(household, SEED), EVENTS), PATIENCE)

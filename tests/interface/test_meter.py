@@ -46,7 +46,7 @@ class Link:
         self.answers: list[tuple[float, Echo, float]] = []
         """The answers on their way: when each arrives, and how long it takes."""
 
-    def play(self, seconds: float, until: Callable[[], bool] = lambda: False, used: bool = True) -> float:
+    def run(self, seconds: float, until: Callable[[], bool] = lambda: False, used: bool = True) -> float:
         """Act as the actor does, for so many seconds or until the condition holds. Returns the
         seconds that passed."""
         started = self.now
@@ -74,7 +74,7 @@ class Link:
 @given(st.integers(MIN_MTU, 1500), st.floats(0, 0.2), st.integers(0, 2**32))
 def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(mtu: int, lost: float, seed: int) -> None:
     link = Link(mtu, lost, seed)
-    link.play(RAISE_INTERVAL / 2)
+    link.run(RAISE_INTERVAL / 2)
     assert link.size <= max(mtu, MIN_MTU)
     if not lost:
         assert link.size > min(mtu, MTU) - STEP
@@ -82,23 +82,23 @@ def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(mtu: int, los
 
 def test_a_link_that_takes_less_is_noticed_soon_and_one_that_takes_more_after_a_while() -> None:
     link = Link(1500)
-    link.play(60)
+    link.run(60)
     assert link.size == MTU
     link.mtu = 1340
-    assert link.play(60, lambda: link.size == 1340) <= CHECK_INTERVAL + 4
+    assert link.run(60, lambda: link.size == 1340) <= CHECK_INTERVAL + 4
     link.mtu = 1500
-    assert link.play(2 * RAISE_INTERVAL, lambda: link.size == MTU) <= RAISE_INTERVAL + CHECK_INTERVAL + 4
+    assert link.run(2 * RAISE_INTERVAL, lambda: link.size == MTU) <= RAISE_INTERVAL + CHECK_INTERVAL + 4
     fresh = Link(1340)
-    assert fresh.play(60, lambda: fresh.size == 1340) <= 3
+    assert fresh.run(60, lambda: fresh.size == 1340) <= 3
 
 
 def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when_packets_take_another() -> None:
     link = Link(MIN_MTU - 1)
-    assert link.play(60, lambda: link.paths.small_packets_only() == {ONE}) <= 4
+    assert link.run(60, lambda: link.paths.small_packets_only() == {ONE}) <= 4
     assert link.size == MIN_MTU, "no interface can have a smaller MTU"
     link.mtu = 1500
     link.paths.restart()
-    link.play(3)
+    link.run(3)
     assert (link.size, link.paths.small_packets_only()) == (MTU, frozenset())
 
 
@@ -106,22 +106,22 @@ def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when
 @pytest.mark.parametrize("full_for", [0, 12])
 def test_an_upload_that_fills_a_queue_does_not_make_a_path_narrow(idle_for: int, full_for: int) -> None:
     link = Link(1500)
-    link.play(idle_for)
+    link.run(idle_for)
     link.round_trip, link.mtu = 2.5, SMALL
-    assert link.play(full_for, lambda: link.size < MTU) == full_for
+    assert link.run(full_for, lambda: link.size < MTU) == full_for
     link.mtu = 1500
-    assert link.play(60, lambda: link.size < MTU) == 60
+    assert link.run(60, lambda: link.size < MTU) == 60
 
 
 def test_a_slow_link_that_takes_less_is_noticed_too() -> None:
     link = Link(1340)
     link.round_trip = 2.5
-    assert link.play(120, lambda: link.size == 1340) <= 40
+    assert link.run(120, lambda: link.size == 1340) <= 40
 
 
 def test_a_member_that_answers_no_ping_has_no_size_limit_and_no_quality() -> None:
     link = Link(0)
-    link.play(120)
+    link.run(120)
     assert link.size == MTU
     assert link.paths.quality() == {}
 
@@ -129,50 +129,50 @@ def test_a_member_that_answers_no_ping_has_no_size_limit_and_no_quality() -> Non
 def test_a_silent_path_gets_no_probes_of_other_sizes_until_it_answers() -> None:
     """The cause may be an overloaded relay."""
     link = Link(0)
-    link.play(2)
+    link.run(2)
     assert link.sizes == {SMALL, MTU}
     link.mtu = 1340
-    assert link.play(60, lambda: link.size == 1340) <= 3
+    assert link.run(60, lambda: link.size == 1340) <= 3
 
 
 def test_time_and_loss_are_those_of_the_last_echoes() -> None:
     link = Link(1500)
-    link.play(ECHOES_AVERAGED * ECHO_INTERVAL)
+    link.run(ECHOES_AVERAGED * ECHO_INTERVAL)
     assert (link.paths.quality()[ONE].round_trip, link.paths.quality()[ONE].lost) == (0.03, 0.0)
     link.round_trip = 0.2
     link.lost = 1.0
-    link.play(ECHOES_AVERAGED * ECHO_INTERVAL / 2)
+    link.run(ECHOES_AVERAGED * ECHO_INTERVAL / 2)
     assert link.paths.quality()[ONE].lost == pytest.approx(0.5, abs=0.1)
     link.lost = 0.0
-    link.play(ECHOES_AVERAGED * ECHO_INTERVAL + ECHO_TIMEOUT)
+    link.run(ECHOES_AVERAGED * ECHO_INTERVAL + ECHO_TIMEOUT)
     assert (link.paths.quality()[ONE].round_trip, link.paths.quality()[ONE].lost) == (0.2, 0.0)
 
 
 def test_echoes_that_are_lost_while_the_tunnel_is_being_made_do_not_count() -> None:
     link = Link(1500, lost=1.0)
-    link.play(3 * ECHO_INTERVAL)
+    link.run(3 * ECHO_INTERVAL)
     assert link.paths.quality() == {}
     link.lost = 0.0
-    link.play(ECHO_INTERVAL + ECHO_TIMEOUT)
+    link.run(ECHO_INTERVAL + ECHO_TIMEOUT)
     assert link.paths.quality()[ONE].lost == 0.0
 
 
 def test_a_path_that_nobody_uses_costs_nothing_and_its_size_is_remembered_for_a_while() -> None:
     link = Link(1300)
-    link.play(30)
-    link.play(USED_FOR + ECHO_INTERVAL, used=False)
+    link.run(30)
+    link.run(USED_FOR + ECHO_INTERVAL, used=False)
     sent = link.sent
-    link.play(REMEMBER_SIZE_FOR / 2, used=False)
+    link.run(REMEMBER_SIZE_FOR / 2, used=False)
     assert link.sent == sent
     assert (link.size, link.paths.quality()) == (1300, {})
-    link.play(REMEMBER_SIZE_FOR, used=False)
+    link.run(REMEMBER_SIZE_FOR, used=False)
     assert (link.size, link.deadline) == (MTU, None)
 
 
 def test_one_packet_costs_one_measurement_whose_result_is_reported_for_a_while() -> None:
     link = Link(1500)
-    link.play(1.0)
-    link.play(USED_FOR - 2.0, used=False)
+    link.run(1.0)
+    link.run(USED_FOR - 2.0, used=False)
     assert (link.sent, link.paths.quality()[ONE].size) == (2, MTU)
 
 
@@ -205,12 +205,12 @@ def test_of_many_members_the_first_ones_are_measured() -> None:
 
 def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
     link = Link(1500)
-    link.play(60)
+    link.run(60)
     link.mtu = 0
-    link.play(60)
+    link.run(60)
     assert link.paths.quality()[ONE].lost > 0.3
     link.mtu = 1500
-    link.play(2 * ECHO_INTERVAL)
+    link.run(2 * ECHO_INTERVAL)
     assert link.paths.quality()[ONE].lost == 0
 
 
@@ -222,7 +222,7 @@ def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
         link.paths.answered(ONE, echo.number, claimed)
     assert link.paths.quality() == {}
     link.mtu = 1340
-    link.play(60)
+    link.run(60)
     assert link.size == 1340
 
 

@@ -25,7 +25,7 @@ from tests.liveness.observing import KNOWN, OTHERS, OWN, STEP, SUBJECT, TIMEOUT,
 
 
 @pytest.mark.parametrize(("lag", "timeout"), [(0.0, TIMEOUT), (1.9, TIMEOUT), (3.0, 4.5), (20.0, 12.0)])
-def test_the_timeout_grows_with_the_stall_that_a_member_reports(lag: float, timeout: float) -> None:
+def test_the_timeout_grows_with_the_lag_that_a_member_reports(lag: float, timeout: float) -> None:
     observer = Observer()
     observer.run(1.0, lag=lag)
     silent_since = observer.now

@@ -203,7 +203,7 @@ def test_a_peer_answers_epochs_for_its_clients_until_they_are_silent() -> None:
     peer = Peer(3)
     peer.run(2 * HB - 1.0)
     assert peer.answered(peer.sent(PayloadKind.REFRESH)[-1][1]).issuperset(peer.clients)
-    # No witness answers either, so only the refresh can prune them.
+    # No control ping is answered either, so only the refresh can prune them.
     peer.run(4 * HB + 3.0, beating=())
     assert peer.pruned == set(peer.clients)
 
@@ -255,7 +255,7 @@ def test_a_client_waits_for_the_answers_of_others_by_how_late_its_peer_is(stalls
 
 
 @pytest.mark.parametrize(("delays", "lag"), [([20.0], MAX_SINGLE_DELAY), ([5.0, 6.0], 15.0), ([20.0] * 2, MAX_LAG)])
-def test_only_repeated_delays_are_reported_as_a_long_stall(delays, lag) -> None:
+def test_only_repeated_delays_are_reported_as_a_long_lag(delays, lag) -> None:
     peer = Peer(3)
     for delay in delays:
         peer.run(delay, delay=delay)
@@ -278,7 +278,7 @@ def test_clients_that_keep_arriving_after_a_start_give_the_others_time() -> None
     assert peer.ever_pruned == {peer.clients[-1]}
 
 
-def test_a_late_pong_does_not_end_the_grace_of_a_member_whose_stall_is_not_known_yet() -> None:
+def test_a_late_pong_does_not_end_the_grace_of_a_member_whose_lag_is_not_known_yet() -> None:
     peer = Peer(60)
     returned, *others = peer.clients
     peer.run(2 * NEWCOMER_GRACE)
@@ -327,7 +327,7 @@ def test_deaths_reach_the_clients_of_a_crowded_peer_in_few_floods() -> None:
     assert len(floods) <= 7
 
 
-def test_a_peer_with_many_clients_announces_a_stall_before_it_leaves_out_heartbeats(monkeypatch) -> None:
+def test_a_peer_with_many_clients_announces_its_lag_before_it_leaves_out_heartbeats(monkeypatch) -> None:
     monkeypatch.setattr(timeouts, "CLIENTS_PER_TURN", 30)
     peer = Peer(60)
     peer.run(7.0)

@@ -33,7 +33,7 @@ def test_silence_counts_while_others_answer_and_have_done_so_for_a_while() -> No
     assert 4.5 not in line_works_at(1.0, 1.5, 4.0, 4.5, 5.0), "it begins anew after a break"
 
 
-def test_a_suspicion_waits_until_witnesses_have_answered_for_a_while() -> None:
+def test_a_suspicion_waits_until_control_pings_have_answered_for_a_while() -> None:
     observer = Observer()
     observer.run(TIMEOUT + 1.0, *KNOWN.rings.subjects(OWN))
     observer.run(MIN_DURATION - 0.25, SUBJECT)

@@ -1,4 +1,5 @@
-"""A test bed: Debian machines on one wire with a router. docs/internals/testing.md shows how tests use it."""
+"""The test network (`Bed`): Debian containers on one link with a router. docs/internals/testing.md shows how tests use
+it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The test bed keeps its promises. Other tests would pass for the wrong reasons if it did not."""
+"""The test network keeps its promises. Other tests would pass for the wrong reasons if it did not."""
 
 from __future__ import annotations
 

@@ -57,7 +57,7 @@ class TimedPart:
 
 
 def simulated(name: str, hosts: int) -> Iterator[tuple[str, str]]:
-    """Play the scenario of this name."""
+    """Run the scenario of this name."""
     script, _ = read(Path(__file__).with_name(f"{name}.yaml"))
     run = Run(script, hosts, 1, "simulated")
     done, limits = play(run, quiet=True)

@@ -1,8 +1,8 @@
 """Measures the processor time that one join and one death cost a member, over all threads of its daemon.
 
 Four real daemons are members of one mesh: a peer and a client, each of today and of release 3. The other members exist
-only as documents, and `neighbours` plays those that bring the news. The daemons plan their interfaces in memory. Each
-figure is the median of several changes, less the time that the daemon uses while nothing changes.
+only as documents, and `neighbours` emulates those that bring the news. The daemons plan their interfaces in memory.
+Each figure is the median of several changes, less the time that the daemon uses while nothing changes.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
 """One real peer with thousands of connected clients shares a network, offers an exit, loads rules, admits a newcomer
-and restarts. `emulated_clients.py` plays the clients. `make bench` measures these steps, and a test runs them, too."""
+and restarts. `emulated_clients.py` emulates the clients. `make bench` measures these steps, and a test runs them,
+too."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real peer whose clients are played (`emulated_clients.py`). More clients can join, and clients can die."""
+"""A real peer whose clients are emulated (`emulated_clients.py`). More clients can join, and clients can die."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ class Crowd:
         argv = [*limit, sys.executable, "-P", "-m", emulated_clients.__name__]
         program = self._host.start(argv, env={"PYTHONPATH": str(REPOSITORY)})
         is_ready = (self._host.folder / emulated_clients.CONNECTED).exists
-        wait_until(lambda: is_ready() or not program.running, "the played clients are ready")
+        wait_until(lambda: is_ready() or not program.running, "the emulated clients are ready")
         return program
 
     def _give_orders(self) -> None:
@@ -93,7 +93,7 @@ class Crowd:
     def check_program(self) -> None:
         """Raises `LocalError` if the program of the clients has ended, because then no figure would be true."""
         if not self.program.running:
-            raise LocalError("crowd-ended", f"the played clients have ended: {self.program.log.read_text()[-2000:]}")
+            raise LocalError("crowd-ended", f"the emulated clients have ended: {self.program.log.read_text()[-2000:]}")
 
     def connect(self) -> None:
         """All clients begin to dial the peer."""

@@ -22,7 +22,7 @@ CHANGE_EVERY = 10
 """Seconds from a join to the next death, and from a death to the next join."""
 MEMORY_SAMPLES = 10
 AFTERMATH = 30.0
-"""The most seconds for which a daemon is watched after a mishap or a death. Three epochs fit into this time."""
+"""The most seconds for which a daemon is watched after a fault or a death. Three epochs fit into this time."""
 REST = 70.0
 """Seconds without a change until the mesh is calm, and repair rounds have become rare."""
 STOP_SECONDS = 5.0
@@ -95,7 +95,7 @@ class Trial:
 
 
 def changing(clients: int, seconds: int) -> Figures:
-    """A client joins or dies every ten seconds. Two real clients are among the played clients."""
+    """A client joins or dies every ten seconds. Two real clients are among the emulated clients."""
     changes = max(2, seconds // CHANGE_EVERY)
     with released(RELEASE) as release, World() as world:
         trial = Trial(world, clients, changes)
@@ -112,7 +112,7 @@ def changing(clients: int, seconds: int) -> Figures:
         took = time.monotonic() - began
         yield "processor time of the peer", f"{(processor_seconds(trial.daemon.pid) - used) / took:.0%} of a core"
         share = (processor_seconds(trial.crowd.program.pid) - used_by_crowd) / took
-        yield "processor time of the played clients", f"{share:.0%} of a core"
+        yield "processor time of the emulated clients", f"{share:.0%} of a core"
         course = ", ".join(f"{each:.0f}" for each in memory[:: max(1, changes // MEMORY_SAMPLES)])
         yield "memory of the peer, at even intervals", f"{course} MiB; at most {max(memory):.0f} MiB"
         living = trial.crowd.living + len(prunes)
@@ -175,7 +175,7 @@ def calm(clients: int, seconds: int) -> Figures:
 
 
 def mishaps(clients: int, seconds: int) -> Figures:
-    """The peer is throttled for so many seconds. After each mishap, a real newcomer joins."""
+    """The peer is throttled for so many seconds. After each fault, a real newcomer joins."""
     with World() as world:
         trial = Trial(world, clients)
         yield "the peer starts, until all clients are connected and alive", duration(trial.start())
@@ -203,7 +203,7 @@ def mishaps(clients: int, seconds: int) -> Figures:
         yield from trial.ending()
 
 
-# Each mishap returns the names of the clients that have died in it.
+# Each fault returns the names of the clients that have died in it.
 
 
 def _restart(trial: Trial) -> list[str]:

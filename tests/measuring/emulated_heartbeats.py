@@ -1,4 +1,4 @@
-"""The heartbeats that played clients send and get as datagrams. All clients share one socket, and are named by their
+"""The heartbeats that emulated clients send and get as datagrams. All clients share one socket, and are named by their
 numbers. `smeg/edges/gossip/udp_heartbeats.py` describes the offers."""
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Measures a real daemon that joins a mesh of thousands, and then idles in it.
 
 The daemon that lets it in has a state folder as so many joins would have left it. The other members exist only as
-documents, and `neighbours` plays those that the two daemons talk to. So this measures one daemon, with the work that
+documents, and `neighbours` emulates those that the two daemons talk to. So this measures one daemon, with the work that
 it would have if all members were running.
 """
 

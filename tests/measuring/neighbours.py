@@ -1,5 +1,5 @@
-"""Plays the neighbours of a few real daemons in a mesh of thousands. Their connections are real, but all of them run in
-one thread, with very little of the code of a node.
+"""Emulates the neighbours of a few real daemons in a mesh of thousands. Their connections are real, but all of them run
+in one thread, with very little of the code of a node.
 
 They send what real members would send in a mesh where nothing happens: heartbeats with the same state as the daemon's
 own, answers to pings, epochs whose answers from all members come together within a second, and the first messages of
@@ -225,7 +225,7 @@ class Neighbours:
                 self._send(own, daemon, Channel.MEMBERSHIP, pack(PayloadKind.ROOT_DIGEST, [beat.root]))
 
     def _enter_epoch(self, epoch: int) -> None:
-        """The played leader or a daemon has begun this epoch. The leader waits for its next one from now on."""
+        """The emulated leader or a daemon has begun this epoch. The leader waits for its next one from now on."""
         if epoch <= self._epoch:
             return
         self._epoch = epoch

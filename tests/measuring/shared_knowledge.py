@@ -1,4 +1,4 @@
-"""What the played clients know together: the documents of the mesh, the reports of deaths, and the answers to epochs.
+"""What the emulated clients know together: the documents of the mesh, the reports of deaths, and the answers to epochs.
 
 Thousands of clients get the same payloads, so each payload is read only once. The digests come from the product's own
 code. A single client shows a digest only after news has reached that client: see `emulated_clients.py`.

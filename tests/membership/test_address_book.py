@@ -164,7 +164,7 @@ def test_a_mesh_that_stopped_leaves_nothing_behind() -> None:
     assert not passes(made, STRANGER, HOME.id, Channel.WELCOME)
 
 
-def test_a_daemon_without_members_hears_greetings_only_from_the_witnesses_that_it_has_called() -> None:
+def test_a_daemon_without_members_hears_challenges_only_from_the_reflectors_that_it_has_called() -> None:
     made = AddressBook()
     made.add_reflector(m.SendToKeyHolders(HOME.id, curve(FOUNDER), ENDPOINTS, b"call"))
     assert {each for each in Channel if passes(made, curve(FOUNDER), HOME.id, each)} == {Channel.JOIN, Channel.TWINS}

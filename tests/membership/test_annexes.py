@@ -280,7 +280,7 @@ def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
     assert [annex.counter for annex in made.replica.sorted_annexes(AUTHOR.key)] == [6]
 
 
-def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
+def test_forged_annexes_do_not_use_up_the_rate_limit_of_their_author() -> None:
     made = store()
     forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"body", FOUNDER.identity).raw
     for _ in range(int(ANNEXES_BURST) + 10):

@@ -55,7 +55,7 @@ def fresh() -> NodeLedger:
 
 @QUICK
 @given(ORDERS, ORDERS, ORDERS, ORDERS)
-def test_forks_that_changed_are_what_ledgers_from_scratch_are(
+def test_forks_that_changed_are_what_stores_from_scratch_are(
     base: list[int], ours: list[int], theirs: list[int], later: list[int]
 ) -> None:
     origin = taken(fresh(), base)
@@ -84,7 +84,7 @@ def test_a_fork_expires_members_on_its_own(base: list[int], later: list[int], mo
     assert fork.members == anew.members
 
 
-def test_a_fork_of_a_large_ledger_is_small_and_so_is_what_one_change_adds() -> None:
+def test_a_fork_of_a_large_document_store_is_small_and_so_is_what_one_change_adds() -> None:
     invite = MESH.invite("crowd", uses=300)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER, proven=False) for index in range(300)]
     origin = DocumentStore(MESH.id, VERIFIER)
@@ -126,7 +126,7 @@ def test_every_payload_of_a_repair_can_be_used_when_those_before_it_were() -> No
     same(made, joiner)
 
 
-def test_the_members_of_a_ledger_are_one_table_until_they_change() -> None:
+def test_the_members_of_a_document_store_are_one_table_until_they_change() -> None:
     made = NodeLedger(MESH.id)
     made.take(FOUNDER.documents())
     before, fork = made.members, made.fork()

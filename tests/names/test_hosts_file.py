@@ -212,7 +212,7 @@ def test_lines_that_other_programs_write_at_the_same_moment_all_stay(tmp_path: P
 
 def test_a_file_that_was_replaced_under_systemd_is_called_that() -> None:
     """The systemd unit makes /etc read-only except for the original file. So the new file is read-only for the service,
-    and the error has to say how to mend this."""
+    and the error has to say how to fix this."""
     with make_world() as world:
         host = world.host("one")
         host.run(

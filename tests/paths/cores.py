@@ -29,7 +29,7 @@ def ledger_of(nodes: Iterable[Node]) -> NodeLedger:
 
 
 class Cores:
-    """A subclass plays the WireGuard device actors."""
+    """A subclass emulates the WireGuard device actors."""
 
     def __init__(self, nodes: Iterable[Node], store: NodeLedger, seed: int) -> None:
         self.nodes = {node.key: node for node in nodes}

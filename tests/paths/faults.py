@@ -1,4 +1,4 @@
-"""A random network in which one mishap follows another, while some pairs of hosts exchange packets."""
+"""A random network in which one fault follows another, while some pairs of hosts exchange packets."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from scenarios.script.selectors import Everyone
 from tests.paths.random_networks import CLIENTS, Nobody, RandomNetwork
 
 WORKS_WITHIN = 90.0
-"""Seconds after the last mishap. Silent tunnels are tried at least once a minute."""
+"""Seconds after the last fault. Silent tunnels are tried at least once a minute."""
 BEST_WITHIN = 700.0
 """The same for the best kind of path. The pauses between attempts double with each failure."""
 STABLE_FOR = 5.0
-MISHAPS = 5
+FAULTS = 5
 
 
 class TroubledNetwork(RandomNetwork):
@@ -29,7 +29,7 @@ class TroubledNetwork(RandomNetwork):
         talking = self._random.sample(everybody, min(len(everybody), self._random.randint(1, 3)))
         self.pairs = [pair if self._random.random() < 0.5 else pair[::-1] for pair in talking]
 
-    def play(self) -> list[str]:
+    def run(self) -> list[str]:
         """Returns what is wrong after the time limits."""
         self.stage.set_up(Nobody())
         self.stage.internet.blocked |= self.cut
@@ -37,9 +37,9 @@ class TroubledNetwork(RandomNetwork):
             self._boot: 4, self._restart: 2, self._rebind: 3, self._move: 2, self._unplug: 2, self._cut: 2,
             self._cut_one_way: 2, self._repair: 2, self._set_clock_back: 1, self._leave: 1,
         }  # fmt: skip
-        for mishap in self._random.choices(list(weights), list(weights.values()), k=MISHAPS):
+        for fault in self._random.choices(list(weights), list(weights.values()), k=FAULTS):
             self._talk(self._random.choice((0, 1, 3, 10, 30)))
-            mishap()
+            fault()
         return self._remaining(self._lost, WORKS_WITHIN) or self._remaining(self.mistakes, BEST_WITHIN)
 
     def _remaining(self, mistakes, seconds: float) -> list[str]:

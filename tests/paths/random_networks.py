@@ -72,7 +72,7 @@ class RandomNetwork:
         while not self.has_relays():
             self.cut = {pair for pair in pairs if random.random() < 0.15}
 
-    def play(self) -> list[str]:
+    def run(self) -> list[str]:
         """All hosts talk to each other until all paths are what the oracle says, or the time is over. Returns the
         remaining mistakes."""
         self.stage.set_up(Nobody())

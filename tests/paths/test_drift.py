@@ -1,4 +1,4 @@
-"""A late packet draws a simulated tunnel away from its plan, and the daemons mend that."""
+"""A late packet draws a simulated tunnel away from its plan, and the daemons fix that."""
 
 import pytest
 

@@ -1,7 +1,7 @@
 """After any boots, restarts and changes of addresses, NATs, links, clocks and members, two hosts that exchange packets
 come to a working path, and then to the best kind of path.
 
-The long test tries more sequences. With `SMEG_MISHAPS=1000` it tries 1000.
+The long test tries more sequences. With `SMEG_FAULTS=1000` it tries 1000.
 """
 
 import os
@@ -13,18 +13,18 @@ from tests.paths.faults import TroubledNetwork
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
 
-SEQUENCES = int(os.environ.get("SMEG_MISHAPS", "120"))
+SEQUENCES = int(os.environ.get("SMEG_FAULTS", "120"))
 
 
 def mistakes(seed):
     network = TroubledNetwork(seed)
-    found = network.play()
+    found = network.run()
     return [*found, *network.story] if found else []
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", [range(3), *long_cases(*(range(first, SEQUENCES, 6) for first in range(3, 9)))])
-def test_paths_recover_from_any_mishaps(seeds):
+def test_paths_recover_from_any_faults(seeds):
     assert {seed: found for seed in seeds if (found := mistakes(seed))} == {}
 
 

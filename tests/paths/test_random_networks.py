@@ -29,7 +29,7 @@ def seeds_by_suite(in_ci: int, total: int) -> list:
 
 @pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI, NETWORKS))
 def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds: Iterable[int]) -> None:
-    mistakes = {seed: RandomNetwork(seed).play() for seed in seeds}
+    mistakes = {seed: RandomNetwork(seed).run() for seed in seeds}
     assert {seed: each for seed, each in mistakes.items() if each} == {}
 
 
@@ -49,5 +49,5 @@ def test_members_of_an_older_version_are_reached_too(seeds: Iterable[int], monke
     for seed in seeds:
         network = RandomNetwork(seed)
         old = network.old = frozenset(network.hosts[seed % 2 :: 2])
-        found[seed] = network.play()
+        found[seed] = network.run()
     assert {seed: mistakes for seed, mistakes in found.items() if mistakes} == {}

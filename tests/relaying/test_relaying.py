@@ -229,7 +229,7 @@ def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> Non
     assert connected(table, 0.1).route(initiate(ALICE, 6, BOB), B, 0.2) == A
 
 
-def test_a_transfer_gives_way_to_another_one_only_when_it_pauses() -> None:
+def test_a_transfer_yields_to_another_one_only_when_it_pauses() -> None:
     table = connected(relay())
     assert table.route(initiate(CAROL, 5), A, 0.0) == C
     assert table.route(answer(6, 5), C, 0.0) == A

@@ -1,4 +1,4 @@
-"""Two members have published the same IPv4 number or range, as after a partition. The later one gives way."""
+"""Two members have published the same IPv4 number or range, as after a partition. The later one yields."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ MAY = grant(prefixes=("::ffff:0:0/96",))
 NEEDS_IPV4 = RoutePolicy(ipv4=True)
 
 
-class Rivals(Meshes):
+class Competitors(Meshes):
     """One mesh. The members in `release_3` have that version in their records."""
 
     def __init__(self) -> None:
@@ -76,13 +76,13 @@ class Rivals(Meshes):
 
 
 @pytest.fixture
-def world(monkeypatch: pytest.MonkeyPatch) -> Rivals:
+def world(monkeypatch: pytest.MonkeyPatch) -> Competitors:
     """All keys draw the same numbers, beginning with 7."""
     monkeypatch.setattr(ipv4, "_draw", lambda _, attempt: 7 + attempt)
-    return Rivals()
+    return Competitors()
 
 
-def with_bystander_of_release_3(world: Rivals) -> None:
+def with_bystander_of_release_3(world: Competitors) -> None:
     bystander = world.add("old", "a")
     bystander.alive = False
     world.release_3.add(bystander.key)
@@ -90,7 +90,7 @@ def with_bystander_of_release_3(world: Rivals) -> None:
 
 @pytest.mark.parametrize("is_mixed", [False, True])
 @pytest.mark.parametrize("earlier_is_lower", [False, True])
-def test_the_later_member_takes_another_number(world: Rivals, earlier_is_lower: bool, is_mixed: bool) -> None:
+def test_the_later_member_takes_another_number(world: Competitors, earlier_is_lower: bool, is_mixed: bool) -> None:
     earlier, later = world.two(earlier_is_lower)
     if is_mixed:
         with_bystander_of_release_3(world)
@@ -105,7 +105,7 @@ def test_the_later_member_takes_another_number(world: Rivals, earlier_is_lower: 
     assert later.problems[world.id] == []
 
 
-def test_a_later_member_that_was_off_for_a_day_still_gives_way(world: Rivals) -> None:
+def test_a_later_member_that_was_off_for_a_day_still_yields(world: Competitors) -> None:
     earlier, later = world.two(False)
     world.start_apart(earlier, later)
     later.alive = False
@@ -117,7 +117,7 @@ def test_a_later_member_that_was_off_for_a_day_still_gives_way(world: Rivals) ->
     assert world.numbers() == {earlier.key: 7, later.key: 8}
 
 
-def test_a_member_keeps_its_number_through_a_restart_during_the_conflict(world: Rivals) -> None:
+def test_a_member_keeps_its_number_through_a_restart_during_the_conflict(world: Competitors) -> None:
     earlier, later = world.two(False)
     world.start_apart(earlier, later)
     earlier.table = RoutingTable(earlier.key, NEEDS_IPV4, lambda: WALL)
@@ -126,7 +126,7 @@ def test_a_member_keeps_its_number_through_a_restart_during_the_conflict(world: 
 
 
 @pytest.mark.parametrize("earlier_is_lower", [False, True])
-def test_a_member_gives_way_to_a_lower_key_of_release_3_and_says_so(world: Rivals, earlier_is_lower: bool) -> None:
+def test_a_member_yields_to_a_lower_key_of_release_3_and_says_so(world: Competitors, earlier_is_lower: bool) -> None:
     earlier, newcomer = world.two(earlier_is_lower)
     world.release_3.add(newcomer.key)
     world.start_apart(earlier)
@@ -136,7 +136,7 @@ def test_a_member_gives_way_to_a_lower_key_of_release_3_and_says_so(world: Rival
     assert earlier.problems[world.id] == ([] if earlier_is_lower else ["ipv4-changed"])
 
 
-def test_all_agree_with_release_3_if_the_later_member_has_died(world: Rivals) -> None:
+def test_all_agree_with_release_3_if_the_later_member_has_died(world: Competitors) -> None:
     earlier, later = world.two(False)
     with_bystander_of_release_3(world)
     world.start_apart(earlier, later)
@@ -162,7 +162,7 @@ def sites_with_one_range() -> tuple[str, str]:
 @pytest.mark.parametrize("is_mixed", [False, True])
 @pytest.mark.parametrize("earlier_is_lower", [False, True])
 def test_the_later_site_takes_another_range(earlier_is_lower: bool, is_mixed: bool) -> None:
-    world = Rivals()
+    world = Competitors()
     earlier, later = world.two(earlier_is_lower, *map(sharing, sites_with_one_range()))
     if is_mixed:
         with_bystander_of_release_3(world)
@@ -178,7 +178,7 @@ def test_the_later_site_takes_another_range(earlier_is_lower: bool, is_mixed: bo
 
 
 def test_a_chosen_range_waits_until_the_earlier_site_no_longer_has_it() -> None:
-    world = Rivals()
+    world = Competitors()
     earlier, later = world.two(False, sharing("oslo", CHOSEN), sharing("rome", CHOSEN))
     world.start_apart(earlier)
     later.alive = True
@@ -189,7 +189,7 @@ def test_a_chosen_range_waits_until_the_earlier_site_no_longer_has_it() -> None:
     assert (world.range(later), later.problems[world.id]) == (CHOSEN, [])
 
 
-def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Rivals) -> None:
+def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Competitors) -> None:
     earlier, newcomer = world.two(False, *map(sharing, sites_with_one_range()))
     world.start_apart(earlier)
     members, table = world.members(world.id), newcomer.table

@@ -102,7 +102,7 @@ def test_of_those_that_choose_one_address_at_once_one_gets_it_and_the_others_kee
     assert f"because {world.all[0].label} has it" in world.all[1].all_problems[0].message
 
 
-def test_a_member_that_chose_while_it_was_cut_off_gives_way_even_after_a_restart() -> None:
+def test_a_member_that_chose_while_it_was_cut_off_yields_even_after_a_restart() -> None:
     world = Mesh(2)
     late, holder = world.all
     stale = dict(world.annexes[world.id])

@@ -70,7 +70,7 @@ def test_a_network_that_the_host_has_lost_is_not_shared() -> None:
     assert through(world, one)[str(OFFICE)] == "gate"
 
 
-def test_a_twin_takes_over_from_a_daemon_that_is_down_for_longer_than_a_restart() -> None:
+def test_a_duplicate_takes_over_from_a_daemon_that_is_down_for_longer_than_a_restart() -> None:
     world = Meshes("a")
     one, mesh = world.add("one", "a"), world["a"].id
     gates = {world.add(name, "a", sharing(OFFICE), MAY).key for name in ("left", "right")}

@@ -156,7 +156,7 @@ def test_a_report_counts_that_comes_before_the_mesh_is_known() -> None:
     assert reached(world, user).keys() == GATE.offers
 
 
-def test_a_withheld_share_gives_way_to_a_site_that_takes_its_range() -> None:
+def test_a_withheld_share_yields_to_a_site_that_takes_its_range() -> None:
     world, gate, _ = working()
     mesh = world["a"].id
     check(world, gate, *GATE.offers)

@@ -1,4 +1,4 @@
-"""Plays scripts in the simulated world, directly or by `smeg-scenario`, and picks verdicts from the result."""
+"""Runs scripts in the simulated world, directly or by `smeg-scenario`, and picks verdicts from the result."""
 
 from __future__ import annotations
 

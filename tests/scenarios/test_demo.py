@@ -1,4 +1,4 @@
-"""The demonstration on a machine that allows no namespaces. `.ci/run` plays the demonstration with tunnels."""
+"""The demonstration on a machine that allows no namespaces. `.ci/run` runs the demonstration with tunnels."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def demo_without_namespaces(temporary: Path, **variables: str) -> subprocess.Com
     )
 
 
-def test_the_story_is_played_on_loopback_and_says_that_no_packet_was_sent(tmp_path_factory):
+def test_the_story_is_run_on_loopback_and_says_that_no_packet_was_sent(tmp_path_factory):
     temporary = tmp_path_factory.mktemp("d")
     done = demo_without_namespaces(temporary)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -24,7 +24,7 @@ NOBODY = "65534"
 # A process with two hosts, a program that it has started, and a grandchild that has left its parents.
 CREATOR = """
 import json, os, sys
-from scenarios.hosts import World
+from scenarios.real.hosts import World
 with World() as world:
     one, two = world.host("one"), world.host("two")
     started = one.start(["sleep", "1000"])

@@ -42,7 +42,7 @@ def test_with_two_peers_each_peer_has_all_clients() -> None:
 
 
 @pytest.mark.slow
-def test_played_clients_join_and_die(world) -> None:
+def test_emulated_clients_join_and_die(world) -> None:
     trial = Trial(world, clients=5, newcomers=1)
     assert trial.start() < inf
     prunes = Prunes(trial.peer, trial.deaths, 0)

@@ -1,5 +1,5 @@
 """Scripts that are drawn at random, and scripts that are written to text: each reads the same again, and the simulated
-world can play every drawn script."""
+world can run every drawn script."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_a_written_script_is_read_back_unchanged(path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_every_drawn_script_is_right_and_this_world_can_play_it() -> None:
+def test_every_drawn_script_is_right_and_this_world_can_run_it() -> None:
     for seed, script in enumerate(drawn_scripts()):
         assert bare(parse(write(script), script.name)) == bare(script)
         assert script.name == f"drawn-{seed}"
@@ -49,7 +49,7 @@ def test_every_drawn_script_is_right_and_this_world_can_play_it() -> None:
         assert not any(limit.fatal for limit in limits(script))
 
 
-def test_in_the_end_everything_is_mended_and_something_is_expected_of_it() -> None:
+def test_in_the_end_everything_is_fixed_and_something_is_expected_of_it() -> None:
     for script in drawn_scripts():
         last = script.timeline[-1]
         assert last.name == RECOVERY_EVENT

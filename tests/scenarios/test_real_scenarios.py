@@ -1,4 +1,4 @@
-"""Scenarios that are played with real daemons in network namespaces, and the parts of this world that need no
+"""Scenarios that run with real daemons in network namespaces, and the parts of this world that need no
 namespaces."""
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ ONLY_SIMULATED = (
     "return-too-late", "slow-bridges", "crowded-peer", "crowded-peers", "late-leader", "always-late",
     "crowded-peer-has-mishaps", "all-short-of-time",
 )  # fmt: skip
-"""Scenarios of the library that only the simulated world can play: with hosts a second away, certificates that end
+"""Scenarios of the library that only the simulated world can run: with hosts a second away, certificates that end
 early, a look into the replicas, a share of a core, or a version that the daemons do not run."""
 BUSY = 3.0
 """The factor by which a busy machine may miss the times in scripts."""
@@ -68,7 +68,7 @@ def able() -> KernelFeatures:
     return probe_kernel()
 
 
-def really_played(script: Script, nodes: int, able: KernelFeatures) -> RunResult:
+def run_with_real_daemons(script: Script, nodes: int, able: KernelFeatures) -> RunResult:
     missing = [limit for limit in limits(script, able) if limit.fatal]
     if missing:
         pytest.skip(f"{missing[0].what}: {missing[0].why}")
@@ -110,7 +110,7 @@ expect:
   at-end: [one-leader, same-address, bounded, {no-interface-left: [clients, new]}]
 lasts: 1 s
 """, "made.yaml")  # fmt: skip
-    done = really_played(script, 4, able)
+    done = run_with_real_daemons(script, 4, able)
     assert failed(done) == []
     assert all(volume > 0 for _, volume in done.sent.values())
     assert any(gone for _, _, _, gone, _ in done.observations.changes)

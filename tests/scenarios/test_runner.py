@@ -1,4 +1,4 @@
-"""The command that plays scripts finds mistakes before it plays anything, and loses no result of a run."""
+"""The command that runs scripts finds mistakes before it runs anything, and loses no result of a run."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def file(folder: Path, name: str, text: str) -> Path:
         ([HOLDS, HOLDS], PASSED, "2 held, 0 failed"),
     ],
 )
-def test_a_failed_check_decides_the_exit_status_before_a_script_that_cannot_be_played(
+def test_a_failed_check_decides_the_exit_status_before_a_script_that_cannot_be_run(
     tmp_path: Path, texts: list[str], status: int, tally: str
 ) -> None:
     files = [file(tmp_path, f"made{number}.yaml", text) for number, text in enumerate(texts)]
@@ -69,7 +69,7 @@ def test_a_failed_check_decides_the_exit_status_before_a_script_that_cannot_be_p
         ("hosts: {peers: {count: 4}, others: {count: 9}, more: {count: rest}}\nnodes: 8\n", "need more than 8 in all"),
     ],
 )
-def test_mistakes_in_all_scripts_are_reported_before_one_is_played(tmp_path: Path, text: str, what: str) -> None:
+def test_mistakes_in_all_scripts_are_reported_before_one_is_run(tmp_path: Path, text: str, what: str) -> None:
     right, wrong = file(tmp_path, "right.yaml", FAILS), file(tmp_path, "wrong.yaml", text)
     done = scenario("run", right, wrong, tmp_path / "missing.yaml")
     assert done.exit_code == INVALID
@@ -78,7 +78,7 @@ def test_mistakes_in_all_scripts_are_reported_before_one_is_played(tmp_path: Pat
     assert done.stdout == ""
 
 
-def test_two_scripts_that_would_leave_one_record_are_refused_before_they_are_played(tmp_path: Path) -> None:
+def test_two_scripts_that_would_leave_one_record_are_refused_before_they_are_run(tmp_path: Path) -> None:
     files = [file(tmp_path / folder, "made.yaml", HOLDS) for folder in ("one", "other")]
     done = scenario("run", *files, "--report", tmp_path / "out")
     assert done.exit_code == INVALID
@@ -242,15 +242,15 @@ def test_a_run_in_which_an_actor_fails_leaves_a_record_that_replays(
     assert "goes on to its end" in record.with_suffix(".html").read_text()
     assert scenario("replay", record, "--quiet").exit_code == PASSED
     monkeypatch.undo()
-    mended = scenario("replay", record, "--quiet")
-    assert mended.exit_code == FAILED
-    assert "the run differs from second" in mended.stdout
+    fixed = scenario("replay", record, "--quiet")
+    assert fixed.exit_code == FAILED
+    assert "the run differs from second" in fixed.stdout
 
 
 # The end of a run.
 
 
-def test_ctrl_c_ends_with_a_status_of_its_own_and_says_what_was_played(tmp_path: Path) -> None:
+def test_ctrl_c_ends_with_a_status_of_its_own_and_says_what_was_run(tmp_path: Path) -> None:
     scripts = [file(tmp_path, f"made{number}.yaml", text) for number, text in enumerate((HOLDS, FAILS))]
     scripts.append(file(tmp_path, "long.yaml", HOLDS.replace("lasts: 9 s", "lasts: 30 d")))
     argv = [sys.executable, "-m", "scenarios.run", "run", *map(str, scripts)]

@@ -1,4 +1,4 @@
-"""Scenarios as they are played: events happen at the right times, verdicts are true, and a run can be repeated
+"""Scenarios as they run: events happen at the right times, verdicts are true, and a run can be repeated
 exactly."""
 
 from __future__ import annotations
@@ -288,7 +288,7 @@ def test_a_run_says_by_its_status_whether_all_held(file: Path) -> None:
     assert f"again: smeg-scenario run {file} --nodes 6 --seed 1" in failing.stderr
 
 
-def test_a_script_that_cannot_be_played_is_refused_before_the_run(file: Path) -> None:
+def test_a_script_that_cannot_be_run_is_refused_before_the_run(file: Path) -> None:
     real = scenario("run", str(file), "--world", "real", "--nodes", "65")
     assert real.exit_code == INVALID
     assert "hint: at most --nodes 64" in real.stderr

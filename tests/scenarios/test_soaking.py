@@ -1,4 +1,4 @@
-"""Soaking: the seed determines what is played, failures are kept, and a later run goes on where the last one ended."""
+"""Soaking: the seed determines what is run, failures are kept, and a later run goes on where the last one ended."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_its_processes_end_with_it_however_it_ends() -> None:
     until(lambda: not any(Path(f"/proc/{pid}/exe").exists() for pid in started))
 
 
-def test_a_folder_that_cannot_be_written_is_found_before_anything_is_played(tmp_path: Path) -> None:
+def test_a_folder_that_cannot_be_written_is_found_before_anything_is_run(tmp_path: Path) -> None:
     (tmp_path / "taken").write_text("")
     refused = scenario("soak", "--minutes", "1", "--keep", str(tmp_path / "taken" / "kept"))
     assert refused.exit_code == INVALID

@@ -23,7 +23,7 @@ KEEPALIVE = 25.0
 """Seconds between the keepalives of a daemon, unless it is configured otherwise."""
 
 
-def played(text: str) -> RunResult:
+def run(text: str) -> RunResult:
     return run_on_stage(text, hosts=HOSTS)[0]
 
 
@@ -54,23 +54,23 @@ def sleepy(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_client_is_lost_until_it_has_noticed_and_sends_something(verb: str) -> None:
     text = f"timeline: [{{at: 5 s, {verb}: clients}}]\n"
     lost = ", {unreachable: {hosts: peers, to: clients}, within: 0.1 s}"
-    assert 1.0 < found_after(played(text + reached("clients", verb, more=lost))) < 5.0
+    assert 1.0 < found_after(run(text + reached("clients", verb, more=lost))) < 5.0
 
 
 def test_a_client_reaches_others_from_wherever_it_is() -> None:
     text = "timeline: [{at: 5 s, roam: clients}]\nexpect: {eventually: [{reachable: clients, within: 0.1 s}]}\n"
-    assert found_after(played(text)) < 0.1
+    assert found_after(run(text)) < 0.1
 
 
 @pytest.mark.usefixtures("sleepy")
 def test_at_the_latest_a_keepalive_shows_where_a_client_is() -> None:
-    done = played("timeline: [{at: 5 s, roam: clients}]\n" + reached("clients", "roam"))
+    done = run("timeline: [{at: 5 s, roam: clients}]\n" + reached("clients", "roam"))
     assert 5.0 < found_after(done) <= KEEPALIVE
 
 
 def test_a_peer_that_moves_is_found_once_its_record_says_where() -> None:
     text = "timeline: [{at: 5 s, roam: peers-3}]\n" + reached("peers-3", "roam")
-    assert 0.1 <= found_after(played(text)) < 3.0
+    assert 0.1 <= found_after(run(text)) < 3.0
 
 
 def silent(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -80,14 +80,14 @@ def silent(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_peer_that_moves_and_does_not_say_so_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
     silent(monkeypatch)
-    done = played("timeline: [{at: 5 s, roam: peers-3}]\n" + reached("peers-3", "roam", "20 s"))
+    done = run("timeline: [{at: 5 s, roam: peers-3}]\n" + reached("peers-3", "roam", "20 s"))
     assert [one.held for one in done.verdicts] == [False]
     assert "there is no host at its endpoint" in done.verdicts[0].what
 
 
 def test_but_by_those_to_whom_it_has_sent_something(monkeypatch: pytest.MonkeyPatch) -> None:
     silent(monkeypatch)
-    done = played("""
+    done = run("""
 timeline: [{at: 5 s, roam: peers-3}, {wait: 1 s, traffic: {hosts: peers-3, to: peers-1, lasts: 1 s}}]
 expect:
   at-end:
@@ -100,12 +100,12 @@ expect:
 
 def test_a_peer_that_lost_its_power_hears_of_its_clients_anew() -> None:
     text = "timeline: [{power-off: peer of clients-1}, {at: 4 s, start: of power-off, as: back}]\n"
-    assert found_after(played(text + reached("clients", "back"))) < 10.0
+    assert found_after(run(text + reached("clients", "back"))) < 10.0
 
 
 def test_a_stopped_daemon_has_no_interface() -> None:
     lost = "expect: {eventually: [{unreachable: {hosts: peers-1, to: peers-2}, within: 0.5 s}]}\n"
-    assert found_after(played("timeline: [{stop: peers-2}]\n" + lost), "unreachable") < 0.5
+    assert found_after(run("timeline: [{stop: peers-2}]\n" + lost), "unreachable") < 0.5
 
 
 def test_a_client_is_not_pruned_when_both_of_its_peers_move() -> None:

@@ -21,7 +21,7 @@ NEW = "hosts: {peers: {count: rest}, new: {count: 2, begins: outside}}\n"
 PEERS = "hosts: {peers: {count: rest}}\n"
 
 
-def played(text: str, hosts: str = PEERS) -> tuple[RunResult, SimulatedTestbed]:
+def run(text: str, hosts: str = PEERS) -> tuple[RunResult, SimulatedTestbed]:
     return run_on_stage(text, hosts=hosts)
 
 
@@ -40,14 +40,14 @@ def test_added_delay_and_loss_combine_with_those_of_the_link() -> None:
 def test_a_link_keeps_its_own_delay_and_loss_when_a_fault_ends(end: str) -> None:
     lasts = ", lasts: 2 s" if "heal" in end else ""
     weather = f"{{at: 1 s, delay: {{by: 10 ms{lasts}}}}}, {{loss: {{share: 1 %{lasts}}}}}"
-    _, stage = played(f"timeline: [{weather}, {end}]\n", FAR)
+    _, stage = run(f"timeline: [{weather}, {end}]\n", FAR)
     links = {name: player.station.link for name, player in stage.hosts.items() if player.station.link is not None}
     assert links == {"far-1": Link(own_delay=0.1, own_loss=0.2)}
 
 
 def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_off() -> None:
     isolated = "timeline: [{isolate: peers-2}, {at: 1 s, isolate: {hosts: peers-2, receiving: yes}, as: deaf}]\n"
-    _, stage = played(isolated + "lasts: 40 s\n")
+    _, stage = run(isolated + "lasts: 40 s\n")
     seen = {name: stage.seen(name, "demo") for name in stage.hosts}
     thought = {name: one.silent for name, one in seen.items() if one is not None}
     others = frozenset(thought) - {"peers-2"}
@@ -56,7 +56,7 @@ def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_o
 
 
 def test_a_link_that_flaps_is_down_and_up_in_turn_and_up_in_the_end() -> None:
-    done, stage = played("timeline: [{at: 1 s, flap: {hosts: peers-2, lasts: 4 s, down: 2 s, up: 1 s}}]\nlasts: 0\n")
+    done, stage = run("timeline: [{at: 1 s, flap: {hosts: peers-2, lasts: 4 s, down: 2 s, up: 1 s}}]\nlasts: 0\n")
     assert [(round(at), is_up) for at, _, is_up in done.series.acts] == [(1, False), (3, True), (4, False), (5, True)]
     assert stage.hosts["peers-2"].station.link is None
 
@@ -65,7 +65,7 @@ def test_a_link_that_flaps_is_down_and_up_in_turn_and_up_in_the_end() -> None:
 
 
 def test_short_jumps_of_a_clock_add_up() -> None:
-    _, stage = played("timeline: [{clock: {hosts: peers-2, jump: 400 ms}}, {clock: {hosts: peers-2, jump: 400 ms}}]\n")
+    _, stage = run("timeline: [{clock: {hosts: peers-2, jump: 400 ms}}, {clock: {hosts: peers-2, jump: 400 ms}}]\n")
     runtime = stage.world.runtime
     stage.run(0.5 - runtime.time % 1)
     runtimes = [stage.hosts[name].runtime for name in ("peers-1", "peers-2")]
@@ -90,7 +90,7 @@ def test_an_outage_lasts_from_the_first_packet_that_is_lost_to_the_first_that_is
 
 @pytest.mark.slow
 def test_no_outage_lasts_on_while_nothing_is_sent() -> None:
-    done, _ = played("""
+    done, _ = run("""
 timeline:
   - {at: 1 s, traffic: {hosts: peers-2, to: peers-3, lasts: 5 s}, as: first}
   - {at: 5 s, partition: [peers-2, rest]}
@@ -105,11 +105,11 @@ expect: {at-end: [{outage: 2 s}]}
 
 
 def test_a_join_right_after_an_invite_uses_that_invitation() -> None:
-    done, stage = played("timeline: [{invite: 1}, {join: new}]\nexpect: {at-end: [converged]}\nlasts: 5 s\n", NEW)
+    done, stage = run("timeline: [{invite: 1}, {join: new}]\nexpect: {at-end: [converged]}\nlasts: 5 s\n", NEW)
     assert len(failed(done)) == 1
     assert [name for name in ("new-1", "new-2") if stage.is_member("peers-1", "demo", name)] in (["new-1"], ["new-2"])
     assert done.observations.note_counts.get("token-used")
-    done, _ = played("timeline: [{invite: 2}, {join: new}]\nexpect: {eventually: [{converged: , within: 5 s}]}\n", NEW)
+    done, _ = run("timeline: [{invite: 2}, {join: new}]\nexpect: {eventually: [{converged: , within: 5 s}]}\n", NEW)
     assert failed(done) == []
 
 
@@ -143,7 +143,7 @@ def test_after_a_refused_invitation_the_previous_one_is_used() -> None:
 
 
 def test_a_host_is_no_copy_of_itself_nor_of_nobody() -> None:
-    done, _ = played("""
+    done, _ = run("""
 timeline:
   - {copy-state: {hosts: peers-2, of: down}, as: nobody}
   - {copy-state: {hosts: peers-2, of: peers-2}, as: itself}
@@ -167,5 +167,5 @@ def test_nat_rebind_needs_hosts_behind_a_nat() -> None:
     for whom in ("clients", "clients-1", "[clients, peers-2]", "50 % of peers"):
         with pytest.raises(LocalError, match="needs hosts behind a NAT"):
             parse(f"{hosts}timeline: [{{nat-rebind: {whom}}}]\n", "made.yaml")
-    done, _ = played("timeline: [{nat-rebind: phones}, {nat-rebind: role client, as: all}]\n", hosts)
+    done, _ = run("timeline: [{nat-rebind: phones}, {nat-rebind: role client, as: all}]\n", hosts)
     assert failed(done) == ["all: this was impossible: clients-1: not behind a NAT"]

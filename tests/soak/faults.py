@@ -1,4 +1,4 @@
-"""The everyday mishaps. Each returns when its cause is over and all daemons run. Then the mesh has to heal."""
+"""The everyday faults. Each returns when its cause is over and all daemons run. Then the mesh has to heal."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Faults:
         self._narrow: list[Host] = []
 
     def endless(self) -> Iterator[Callable[[], None]]:
-        """All kinds of mishaps in a random order, and then all of them again in another."""
+        """All kinds of faults in a random order, and then all of them again in another."""
         kinds = [
             *(self.restart, self.crash, self.power_cut, self.sleep, self.lost_interface, self.firewall_reload),
             *(self.move, self.outage, self.new_nat_address, self.narrow_link, self.phone_switch),
@@ -56,7 +56,7 @@ class Faults:
     def _any(self, machines: Sequence[str]) -> Node:
         return self._nodes[self._random.choice(machines)]
 
-    # Mishaps of a machine.
+    # Faults of a machine.
 
     def restart(self) -> None:
         node = self._any(self._mortals)
@@ -98,12 +98,12 @@ class Faults:
         node = self._any(MEMBERS)
         self._tell(f"the firewall of {node.name} flushes all tables")
         shell(node.host, "nft flush ruleset")
-        # The held tables hide this mishap, but they would end with the daemon in the next mishap.
+        # The held tables hide this fault, but they would end with the daemon in the next fault.
         listing = ["nft", "list", "tables", "inet"]
         wanted = {"smeg-packet-path", *(mesh["interface"] for mesh in node.call("status")["meshes"])}
         wait_for("the tables are back", lambda: wanted <= set(node.host.run(listing).stdout.split()), 5)
 
-    # Mishaps of the network.
+    # Faults of the network.
 
     def move(self) -> None:
         self._move(self._random.choice((*LAPTOPS, "phone")))
@@ -198,14 +198,14 @@ class Faults:
         else:
             job.stop()
 
-    # Several mishaps together.
+    # Several faults together.
 
     def three_at_once(self) -> None:
         """The command comes first, because it needs a mesh that works."""
         self._random.choice((self.other_rules, self.new_key, self.reload))()
         others = (self.restart, self.lost_interface, self.firewall_reload, self.move, self.new_nat_address)
-        for mishap in self._random.sample(others, 2):
-            mishap()
+        for fault in self._random.sample(others, 2):
+            fault()
 
     def changes_while_away(self) -> None:
         node = self._any(LAPTOPS)

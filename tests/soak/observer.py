@@ -1,4 +1,4 @@
-"""Sends the company's requests during and after a mishap, and says what does not work yet.
+"""Sends the company's requests during and after a fault, and says what does not work yet.
 
 A forbidden request that arrives fails the test at once. A request that a command has just forbidden may still arrive
 until the mesh has healed for the first time, because the command takes a moment to reach all members.
@@ -34,7 +34,7 @@ class Observer:
         """The requests that were forbidden when the mesh last healed, and have been ever since."""
 
     def watch(self, seconds: float) -> None:
-        """Let a mishap last this long. Meanwhile allowed requests may fail, but forbidden ones must not arrive."""
+        """Let a fault last this long. Meanwhile allowed requests may fail, but forbidden ones must not arrive."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             self._failing_requests()
@@ -42,30 +42,30 @@ class Observer:
 
     def wait_until_healed(self) -> float:
         """Wait until requests, names and every `status` are right at the same time. Returns the seconds."""
-        faults: list[str] = []
+        failures: list[str] = []
 
         def is_healed() -> bool:
-            faults[:] = self._faults()
-            return not faults
+            failures[:] = self._failures()
+            return not failures
 
         try:
             seconds = wait_for("the mesh heals", is_healed, HEALING)
         except pytest.fail.Exception as failure:
-            raise AssertionError("\n".join([str(failure.msg), *faults, *self._complaints()])) from None
+            raise AssertionError("\n".join([str(failure.msg), *failures, *self._complaints()])) from None
         self._refused = {probe for probe, is_allowed in expectations(self._company).items() if not is_allowed}
         return seconds
 
-    def _faults(self) -> list[str]:
-        """The faults that the first failing check finds. The later checks cost more, and would fail as well."""
+    def _failures(self) -> list[str]:
+        """The failures that the first failing check finds. The later checks cost more, and would fail as well."""
         addresses = self._company.addresses()
         if addresses is None:
             return ["a member is not active, or has no IPv4 address"]
         self._addresses = addresses
-        if faults := self._failing_requests():
-            return faults
-        if faults := self._complaints() or self._wrong_hosts_files() or self._wrong_dns_answers():
+        if failures := self._failing_requests():
+            return failures
+        if failures := self._complaints() or self._wrong_hosts_files() or self._wrong_dns_answers():
             time.sleep(1)
-        return faults
+        return failures
 
     def _failing_requests(self) -> list[str]:
         """Send each request once."""

@@ -1,4 +1,4 @@
-"""One run: the company, its mishaps, and the checks after each of them."""
+"""One run: the company, its faults, and the checks after each of them."""
 
 from __future__ import annotations
 
@@ -21,20 +21,20 @@ class Soak:
         self.story = Story()
         self.company = Company(Network(world))
         self.observer = Observer(self.company)
-        mishaps = Faults(self.company, self.observer, self.story, seed)
-        self._mishaps, self._survivors = mishaps.endless(), mishaps.survivors
+        faults = Faults(self.company, self.observer, self.story, seed)
+        self._faults, self._survivors = faults.endless(), faults.survivors
         self.count = 0
-        """The mishaps that have begun."""
+        """The faults that have begun."""
         self.samples = Samples(self.story)
         self.observer.wait_until_healed()
         survivors = " and ".join(self._survivors)
         self.story.tell(f"the mesh works, with WireGuard in {self.company.backend}; {survivors} run until the end")
 
-    def go_through_a_mishap(self, pause: float) -> None:
+    def go_through_a_fault(self, pause: float) -> None:
         """After it has healed, the mesh is left alone for `pause` seconds."""
         self.count += 1
-        self.story.tell(f"mishap {self.count}")
-        next(self._mishaps)()
+        self.story.tell(f"fault {self.count}")
+        next(self._faults)()
         self.story.tell(f"healed after {self.observer.wait_until_healed():.0f} s")
         if pause:
             time.sleep(pause)

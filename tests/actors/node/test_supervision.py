@@ -393,7 +393,7 @@ def test_a_mesh_that_cannot_be_read_is_read_again_later(world: World) -> None:
 
 
 class ConfirmingHost(Actor):
-    """Plays the Host actor, and answers every command with the setting that it has."""
+    """Emulates the Host actor, and answers every command with the setting that it has."""
 
     kind = ActorKind.HOST
     ipv4_for_all = False

@@ -1,4 +1,4 @@
-"""However slowly a router answers, a request for a port ends. The router is played on loopback."""
+"""However slowly a router answers, a request for a port ends. The router is emulated on loopback."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Only a fresh answer that is sealed with the keys of the node proves a twin."""
+"""Only a fresh answer that is sealed with the keys of the node proves a duplicate identity."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def answer(answerer: DuplicateDetector, caller: DuplicateDetector, now: float) -
     return mirrored(answerer.receive(call, now))
 
 
-def test_only_the_later_daemon_gives_way() -> None:
+def test_only_the_later_daemon_pauses() -> None:
     earlier, later = daemon(0.0), daemon(100.0)
     earlier.receive(answer(later, earlier, 101.0), 101.1)
     later.receive(answer(earlier, later, 101.0), 101.1)
@@ -92,7 +92,7 @@ def test_only_the_greetings_of_members_are_mirrored() -> None:
         assert [each.curve for each in sent if isinstance(each, m.SendToKeyHolders)] == receivers
 
 
-def test_a_daemon_that_returns_goes_beyond_all_counters_of_its_twin() -> None:
+def test_a_daemon_that_returns_goes_beyond_all_counters_of_its_duplicate() -> None:
     earlier, later = daemon(0.0), daemon(100.0)
     earlier.set_reflectors(m.DuplicateCheckContacts(MESH, (REFLECTOR,), 0, 7))
     later.receive(answer(earlier, later, 100.0), 100.1)

@@ -1,4 +1,4 @@
-"""Versions of release 3 count as they did there, and a lineage that cannot be read does no harm."""
+"""Versions of release 3 count as they did there, and a causal context that cannot be read does no harm."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_the_end_of_a_trial_by_release_3_is_no_change() -> None:
     assert (texts(merged), merged.is_legacy_compatible) == (["new"], False)
 
 
-def test_a_lineage_is_read_as_it_was_written() -> None:
+def test_a_causal_context_is_read_as_it_was_written() -> None:
     one, other = OLD.admin.hash, NEW.admin.hash
     causal_context = CausalContext(
         {one: 3}, True, SettingChange(one, 3, WALL, {other: 2}, bytes(8), True, bytes(32)), 4, {(one, 3): True}
@@ -81,5 +81,5 @@ def test_a_lineage_is_read_as_it_was_written() -> None:
         causal_context_as_json(CausalContext({OLD.admin.hash: 5})),
     ],
 )
-def test_a_damaged_lineage_or_one_that_names_a_later_version_counts_as_none(content: object) -> None:
+def test_a_damaged_causal_context_or_one_that_names_a_later_version_counts_as_none(content: object) -> None:
     assert read_causal_context(content, 5) is None
