@@ -25,7 +25,7 @@ from smeg.interface.former_interface import FormerInterface
 from smeg.interface.host_forwarding import HostForwarding
 from smeg.interface.interface import Interface, OpenBackend
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.interface.link_watch import LinkWatch
+from smeg.interface.link_changes import LinkChanges
 from smeg.interface.monitor import TunnelMonitor
 from smeg.interface.underlay import Underlay
 from smeg.model.host_setup.hooks import Hook, Hooks
@@ -90,7 +90,7 @@ class WireGuardDeviceActor(Actor):
             planner,
             self._monitor,
             HostForwarding(config),
-            LinkWatch(self._interface, self._descriptors.part()),
+            LinkChanges(self._interface, self._descriptors.part()),
             FormerInterface(mesh, settings.former, spec, open_backend, underlay, runtime.wall),
             settings.awaits_firewall,
         )

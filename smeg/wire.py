@@ -61,7 +61,7 @@ class PayloadKind(bytes, Enum):
     """To a joining node: code, message and hint of the problem."""
     REFRESH = b"E"
     """The newest epoch (the leader's liveness round) and a hash of the member list, then the members' acknowledgements:
-    see `smeg/liveness/refresh.py`."""
+    see `smeg/liveness/roll_call.py`."""
     BEAT = b"B"
     """A heartbeat. Its body is a fixed struct instead of items."""
     UDP_HEARTBEAT_OFFER = b"F"

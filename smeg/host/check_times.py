@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from math import inf
 
-from smeg.host.ipv6_rules import OWN_RULE
+from smeg.host.ipv6_rules import OWN_ADDRESS_RULE
 from smeg.host.outcome import Outcome
 
 CHECK_EVERY = 30.0
@@ -48,6 +48,6 @@ def interval_after(outcome: Outcome, has_rules: bool) -> float:
     if outcome.applied.is_worth_retrying:
         return RETRY_AFTER
     plan = outcome.plan
-    rules = [rule for rule in plan.rules if rule.priority != OWN_RULE]
+    rules = [rule for rule in plan.rules if rule.priority != OWN_ADDRESS_RULE]
     is_minimal = not (plan.has_kill_switch or plan.routes or rules or plan.sysctls or plan.openings or has_rules)
     return MINIMAL_CHECK_SECONDS if is_minimal else CHECK_EVERY

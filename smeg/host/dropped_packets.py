@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from smeg.errors import Problem
 from smeg.host.nft_text import MESHES, Chains, only
-from smeg.host.own_pings import IDENTIFIER
+from smeg.host.own_pings import ECHO_ID
 from smeg.problems.host import FORWARDING_DROPPED, INBOUND_DROPPED, OWN_TRAFFIC_DROPPED
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
 
@@ -22,17 +22,17 @@ NOTHING_PASSES_SECONDS = 10.0
 """The minimum time from the first drop until it is reported, with no packet passing meanwhile."""
 DROPPING_SECONDS = 4.0
 """The minimum time from the first drop to the last. A firewall that is being reloaded drops packets for a moment."""
-FORGET_SECONDS = 60.0
+EXPIRY_SECONDS = 60.0
 """The problem clears this long after the last drop, even if no packet has passed."""
 _POINTS = {"entered": -9, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
 """The hook priority of each counter. The tables with the meshes' access rules filter at 5 and at 10."""
-_SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {IDENTIFIER} accept"
+_SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {ECHO_ID} accept"
 _NOT_COUNTED = {
     "input": (f"iifname != {MESHES} accept", _SKIP_OWN_PINGS),
     "output": (f"oifname != {MESHES} accept", _SKIP_OWN_PINGS),
     "forward": (),
 }
-Suspects = Callable[[str, Collection[int]], Sequence[str]]
+ListSuspectChains = Callable[[str, Collection[int]], Sequence[str]]
 """Returns the commands that list the chains which can drop packets of these families at this hook."""
 
 
@@ -83,10 +83,10 @@ class DropMonitor:
             first, last = self._drops.get((flow, family), (now, now))
             if not passed and (after_rules or (entered and not before_rules)):
                 self._drops[flow, family] = first, now
-            elif passed or now >= last + FORGET_SECONDS:
+            elif passed or now >= last + EXPIRY_SECONDS:
                 self._drops.pop((flow, family), None)
 
-    def problems(self, suspects: Suspects, now: float) -> Iterator[Problem]:
+    def problems(self, suspects: ListSuspectChains, now: float) -> Iterator[Problem]:
         if not self._drops:
             return
         for flow in _FLOWS:

@@ -41,11 +41,11 @@ from smeg.model.routes.exit_choice import GOSSIP_DSCP
 
 # The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
 OUTSIDE_RULE = 21245
-OWN_RULE = 21246
-HOST_RULE = 21248
+OWN_ADDRESS_RULE = 21246
+HOST_ROUTES_RULE = 21248
 GOSSIP_RULE = 21249
-SPECIFIC_RULE = 21250
-OFFERED_RULE = 21251
+NON_DEFAULT_RULE = 21250
+ADVERTISED_RULE = 21251
 UNMARKED_RULE = 21252
 END_RULE = 21253
 
@@ -69,7 +69,7 @@ def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
     expects_routes = len(facts.mesh_indexes) > 1 and facts.has_ipv6_policy_routing
     for index, address in facts.mesh_ipv6:
         if expects_routes or own_table(index) in facts.ipv6_tables:
-            yield RoutingRule(OWN_RULE, own_table(index), source=f"{address}/128")
+            yield RoutingRule(OWN_ADDRESS_RULE, own_table(index), source=f"{address}/128")
 
 
 def _unmarked_table_rules(
@@ -81,7 +81,7 @@ def _unmarked_table_rules(
     Gossip connections do not go through the meshes. The rules recognise them by their traffic class and by their port,
     because ZeroMQ cannot mark them."""
     rules = {
-        RoutingRule(HOST_RULE, MAIN_TABLE, suppress=0),
+        RoutingRule(HOST_ROUTES_RULE, MAIN_TABLE, suppress=0),
         RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
         RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
     }
@@ -96,9 +96,9 @@ def _unmarked_table_rules(
     skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _aggregate(sources - offered)}
     # Members accept packets from these addresses, and may have sent the request through a mesh. So only default routes,
     # such as that of an exit, are skipped.
-    skipping |= {RoutingRule(OFFERED_RULE, source=source, goto=END_RULE) for source in _aggregate(offered)}
+    skipping |= {RoutingRule(ADVERTISED_RULE, source=source, goto=END_RULE) for source in _aggregate(offered)}
     if offered:
-        rules.add(RoutingRule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=0, unmarked=True))
+        rules.add(RoutingRule(NON_DEFAULT_RULE, UNMARKED_TABLE, suppress=0, unmarked=True))
     return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
 
 

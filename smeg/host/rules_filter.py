@@ -21,7 +21,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, base_chain, chain, collapsed
-from smeg.host.own_pings import IDENTIFIER, SELF_TEST
+from smeg.host.own_pings import ECHO_ID, SELF_TEST_PREFIX
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.replacing import replace
@@ -37,8 +37,8 @@ _REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _UNTRACKED = "meta l4proto tcp ct state untracked accept"
 """`_recover_direction` lets such packets out."""
 _PROBES = (
-    f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
-    f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST.hex()} accept comment "up and doctor"',
+    f'icmpv6 id {ECHO_ID} accept comment "smegmesh measures its paths"',
+    f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST_PREFIX.hex()} accept comment "up and doctor"',
     'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept comment "not on interfaces of WireGuard"',
 )
 _REFUSED = (

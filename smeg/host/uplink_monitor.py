@@ -16,7 +16,7 @@ from smeg.host.nft_text import FAMILIES, MESHES, RECENT_SECONDS, Chains
 SILENT_SECONDS = 10.0
 """The uplink counts as down after requests have continued this long without a reply to any user."""
 MIN_DESTINATIONS = 3
-FORGET_SECONDS, LONGEST_FORGET_SECONDS = 60.0, 900.0
+EXPIRY_SECONDS, MAX_EXPIRY_SECONDS = 60.0, 900.0
 """The failure expires this long after the last request, because an exit node without users cannot see a recovery. The
 time doubles whenever the users return and still get no reply."""
 _BUCKETS = tuple(f"internet_requests{number}" for number in range(8))
@@ -63,10 +63,8 @@ class UplinkMonitor:
         self._unanswered: set[str] = set()
         self._first_at = self._last_at = 0.0
         self._answered_at = -inf
-        self._backoff = Backoff(
-            first=FORGET_SECONDS, longest=LONGEST_FORGET_SECONDS, reset_after=4 * LONGEST_FORGET_SECONDS
-        )
-        self._forget_after = FORGET_SECONDS
+        self._backoff = Backoff(first=EXPIRY_SECONDS, longest=MAX_EXPIRY_SECONDS, reset_after=4 * MAX_EXPIRY_SECONDS)
+        self._forget_after = EXPIRY_SECONDS
 
     def record(self, increments: Counter[str], now: float) -> None:
         """`increments` has the growth of each nftables counter since the last call."""
@@ -83,7 +81,7 @@ class UplinkMonitor:
 
     def forget(self) -> None:
         """Discard the unanswered requests so far, and consider the uplink up."""
-        self.is_down, self._unanswered, self._forget_after = False, set(), FORGET_SECONDS
+        self.is_down, self._unanswered, self._forget_after = False, set(), EXPIRY_SECONDS
 
     def _relevant_buckets(self, increments: Counter[str], now: float) -> set[str]:
         """The buckets with new requests. Unknown destinations count only if none is known, or the uplink is down."""

@@ -23,7 +23,7 @@ from smeg.interface.former_interface import FormerInterface, second_interface
 from smeg.interface.host_forwarding import HostForwarding
 from smeg.interface.interface import RETRY_AFTER, Interface
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.interface.link_watch import LinkWatch
+from smeg.interface.link_changes import LinkChanges
 from smeg.interface.monitor import TunnelMonitor
 from smeg.model.tunnels.interface import has_session
 from smeg.schedule import Schedule
@@ -47,7 +47,7 @@ class InterfaceController:
         planner: InterfacePlanner,
         monitor: TunnelMonitor,
         host: HostForwarding,
-        watch: LinkWatch,
+        watch: LinkChanges,
         former: FormerInterface,
         awaits_firewall: bool = False,
     ) -> None:
@@ -98,7 +98,7 @@ class InterfaceController:
                 needs_poll = self._monitor.port.receive(now)
                 if not needs_poll and not is_only_port:
                     # If no change of the host has woken the actor either, a packet on the interface has.
-                    needs_poll = not self._watch.notice_changes(now)
+                    needs_poll = not self._watch.read_notifications(now)
                 if needs_poll:
                     self._monitor.poll_soon(now)
         return []
@@ -112,7 +112,7 @@ class InterfaceController:
         if schedule.is_due(self._check_at):
             self._check_at = now + CHECK_INTERVAL
             out += self._check(now)
-        if self._watch.poll_check_due(schedule) and not self._interface.is_link_unchanged():
+        if self._watch.take_due_check(schedule) and not self._interface.is_link_unchanged():
             out += self._check(now)
         self._former.act(schedule)
         if not self._interface.is_open:

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-Watch = Callable[[tuple[int, ...]], None]
+SetDescriptors = Callable[[tuple[int, ...]], None]
 """Sets the descriptors to wait for, in place of the earlier ones. The actor gets a `Readable` when one can be read."""
 
 
 class Descriptors:
-    def __init__(self, watch: Watch) -> None:
+    def __init__(self, watch: SetDescriptors) -> None:
         self._watch = watch
         self._parts: list[tuple[int, ...]] = []
         self._is_closed = False
 
-    def part(self) -> Watch:
+    def part(self) -> SetDescriptors:
         """Register another part of the actor, and return the function that sets its descriptors."""
         number = len(self._parts)
         self._parts.append(())

@@ -27,7 +27,7 @@ from smeg.model.tracked_map import TrackedMap
 from smeg.model.tunnels.interface import InterfaceState, Table, WgPeer
 from smeg.paths.choice import choose_path
 from smeg.paths.hops import Hops
-from smeg.paths.recursive_routes import ipv6_numbers, table_for
+from smeg.paths.recursive_routes import sorted_ipv6_ints, table_for
 from smeg.paths.view import View
 from smeg.prefixes import prefix as prefix_of
 
@@ -47,7 +47,7 @@ def desired_state(view: View, choose: ChooseEndpoints) -> InterfaceState | None:
     addresses: dict[NodeKey, list[IPv6Network]] = {}
     for member in _address_holders(view):
         addresses.setdefault(hops.to[member.key], []).append(host_prefix(member.address))
-    underlay = ipv6_numbers(endpoint for member in neighbours for endpoint in member.record.wireguard)
+    underlay = sorted_ipv6_ints(endpoint for member in neighbours for endpoint in member.record.wireguard)
     tables, routed = routes_of(view, hops, {member.key for member in neighbours}, underlay)
     peers = member_peers(view, hops, neighbours, (addresses, routed), choose)
     return with_other_peers(view, hops, TrackedMap(peers), tables)
@@ -159,7 +159,7 @@ def routes_of(
     view: View, hops: Hops, neighbours: Container[NodeKey], underlay: Sequence[int]
 ) -> tuple[Tables, Prefixes]:
     """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members.
-    `underlay` has the `ipv6_numbers` of the endpoints of all neighbours."""
+    `underlay` has the `sorted_ipv6_ints` of the endpoints of all neighbours."""
     overlay = overlay_prefix(view.mesh)
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
     routed: dict[NodeKey, list[IPv6Network]] = {}

@@ -104,7 +104,7 @@ class Diagnoser:
             if isinstance(step, steps.Announcement):
                 if (watching := self._responder.begin(member, step, stats, now)) is not None:
                     yield key, watching
-            elif isinstance(step, steps.Question):
+            elif isinstance(step, steps.ReportRequest):
                 arrived = self._port.arrived_initiations if self._port.is_usable else None
                 if (report := self._responder.finish(member, step, stats, arrived, now)) is not None:
                     self._interface.reset_peers([member.certified.wireguard] if report.has_reset_peer else [])
@@ -130,9 +130,13 @@ class Diagnoser:
 
     def _conclude(self, test: HandshakeTest, now: float) -> None:
         key = test.member
-        blames_port = self._planner.view.members.rings.is_peer(key) and self._udp.has_worked_since(test.troubled_since)
+        udp_works_elsewhere = self._planner.view.members.rings.is_peer(key) and self._udp.has_worked_since(
+            test.troubled_since
+        )
         is_stuck = self.initiator.is_stuck(key)
-        own = Observation(test.was_sent, test.was_answered, test.is_relayed, is_stuck, blames_port, self._wall())
+        own = Observation(
+            test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works_elsewhere, self._wall()
+        )
         self.initiator.conclude(key, diagnose(own, test.report))
         if test.was_answered or (test.report is not None and test.report.has_reset_peer):
-            self._searches.hurry([self._wireguard(key)], now + RETRY_AFTER_TEST)
+            self._searches.retry_by([self._wireguard(key)], now + RETRY_AFTER_TEST)

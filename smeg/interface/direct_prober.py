@@ -26,18 +26,18 @@ class DirectProber:
         self._dialled: set[NodeKey] = set()
         """The members with which a direct path was being tried or used at the last change of paths."""
 
-    def sought(self) -> set[NodeKey]:
+    def awaiting_direct_path(self) -> set[NodeKey]:
         """The members whose tunnels use a relay only until a direct path is found."""
         view = self._planner.view
         return {*view.direct_candidates, *view.agreed_hops, *view.silent_peers} & self._planner.relayed.keys()
 
     def update(self, now: float) -> None:
-        """Probe the `sought` members, and those on TCP that answer by UDP again."""
+        """Probe the `awaiting_direct_path` members, and those on TCP that answer by UDP again."""
         planner = self._planner
         # A member that has initiated TCP probes this node. Up to release 1.3, its probes do not identify their sender.
         serving = planner.wireguard_keys(planner.tcp.accepted).values()
         targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(serving, ())
-        for key, wireguard in planner.wireguard_keys(self.sought() | self._udp.answering_by_udp).items():
+        for key, wireguard in planner.wireguard_keys(self.awaiting_direct_path() | self._udp.answering_by_udp).items():
             targets[wireguard] = planner.endpoints.all_resolved(planner.view.members[key], planner.view, now)
         self._probes.set_members(targets, now)
 
@@ -55,7 +55,7 @@ class DirectProber:
     def use_answers(self) -> set[NodeKey]:
         """Use the endpoints at which members have answered a probe. Returns these members."""
         view, answered = self._planner.view, self._probes.answered
-        keys = self._planner.wireguard_keys(self.sought())
+        keys = self._planner.wireguard_keys(self.awaiting_direct_path())
         proven = {key for key, wireguard in keys.items() if wireguard in answered}
         for key in proven:
             self._planner.endpoints.use(view.members[key], answered[keys[key]], view)

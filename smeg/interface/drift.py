@@ -15,7 +15,7 @@ from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.view import View
 from smeg.relaying.table import MOVE_GRACE
 
-WATCH_AFTER_MOVE = MOVE_GRACE + 1.0
+MONITOR_AFTER_MOVE = MOVE_GRACE + 1.0
 """Seconds after a tunnel has left its relay in which that relay's last packets may still arrive."""
 
 
@@ -29,7 +29,7 @@ class FormerRelays:
     def add(self, before: WgPeer, now: float) -> None:
         """`before`: the tunnel as it was planned with its relay."""
         if before.endpoint is not None:
-            self._relays[before.public_key] = before.endpoint, now + WATCH_AFTER_MOVE
+            self._relays[before.public_key] = before.endpoint, now + MONITOR_AFTER_MOVE
 
     @property
     def is_monitored(self) -> bool:

@@ -26,9 +26,9 @@ PREFERRED_FOR = 0.25
 """Seconds for which packets from this host still leave by the former interface. Then the members know the new key."""
 KEEP_TUNNELS_FOR = 10.0
 """Seconds for which the former interface keeps its own peers, because the restarted actors agree on paths again."""
-HANDSHAKES = 32
-HANDSHAKES_EVERY = 0.25
-"""Handshakes are started in batches of `HANDSHAKES`, with so many seconds between two batches."""
+BATCH_SIZE = 32
+BATCH_INTERVAL = 0.25
+"""Handshakes are started in batches of `BATCH_SIZE`, with so many seconds between two batches."""
 
 
 class FormerInterface:
@@ -87,9 +87,9 @@ class FormerInterface:
             self._is_preferred = False
             self._apply(schedule.now)
         if self._to_handshake and self._interface is not None and schedule.is_due(self._handshake_at):
-            keys, self._to_handshake = self._to_handshake[:HANDSHAKES], self._to_handshake[HANDSHAKES:]
+            keys, self._to_handshake = self._to_handshake[:BATCH_SIZE], self._to_handshake[BATCH_SIZE:]
             self._interface.send_keepalives({key: None for key in keys if self._interface.can_dial(key)})
-            self._handshake_at = schedule.now + HANDSHAKES_EVERY
+            self._handshake_at = schedule.now + BATCH_INTERVAL
 
     def check(self, now: float) -> None:
         """Check whether the former key has expired, and whether another process has changed the interface."""

@@ -15,7 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.errors import LocalError, Problem
 from smeg.interface.interface_model import InterfaceModel
-from smeg.interface.plan import plan
+from smeg.interface.operations import compute_operations
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import (
     KINDS,
@@ -124,7 +124,7 @@ class Interface:
             removals = tuple(RemovePeer(key) for key in sorted(self._to_reset) if key in model.peers)
             self._to_reset.clear()
             model.apply(removals)
-            operations = plan(model, wanted, configured, keys)
+            operations = compute_operations(model, wanted, configured, keys)
             added = sorted(key for key in keys if key in wanted.peers and key not in model.peers)
             self.backend.apply((*removals, *operations))
         except LocalError as error:

@@ -32,7 +32,7 @@ from smeg.interface.underlay import Underlay
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import Quality, Table
-from smeg.paths.evidence.path_mtu import MIN_MTU, SMALL, PathMtuSearch
+from smeg.paths.evidence.path_mtu import MIN_MTU, SMALL_PROBE, PathMtuSearch
 from smeg.paths.evidence.traffic import longest_matches
 from smeg.schedule import Schedule
 
@@ -106,7 +106,7 @@ class PathMeter:
 
     def ping_host(self, key: NodeKey, now: float) -> None:
         """Test whether the host of a member is up."""
-        self._send(Echo(key, HOST_PING, SMALL))
+        self._send(Echo(key, HOST_PING, SMALL_PROBE))
         self._host_reply_at = now + HOST_PING_WAIT
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -182,7 +182,7 @@ class _Path(Struct):
             if now - sent_at >= ECHO_TIMEOUT:
                 del self.unanswered[number]
                 # Before the first answer the tunnel may not be ready yet.
-                if size == SMALL and self.round_trips:
+                if size == SMALL_PROBE and self.round_trips:
                     self.round_trips.append(None)
 
 
@@ -247,10 +247,10 @@ class MeasuredPaths:
             if now >= path.used_at + ECHO_INTERVAL and not path.search.is_searching:
                 continue
             sizes = path.search.take_due(schedule)
-            if schedule.is_due(path.echo_at) or SMALL in sizes:
+            if schedule.is_due(path.echo_at) or SMALL_PROBE in sizes:
                 # All paths share these times, so that one wake-up serves them.
                 path.echo_at = round(now / ECHO_INTERVAL + 1) * ECHO_INTERVAL
-                sizes = [*(size for size in sizes if size != SMALL), SMALL]
+                sizes = [*(size for size in sizes if size != SMALL_PROBE), SMALL_PROBE]
             for size in sizes:
                 echo = Echo(key, next(self._numbers), size)
                 path.unanswered[echo.number] = size, now
@@ -263,7 +263,7 @@ class MeasuredPaths:
         if path is None or number not in path.unanswered or seconds > ECHO_TIMEOUT:
             return
         size, sent_at = path.unanswered.pop(number)
-        if size == SMALL:
+        if size == SMALL_PROBE:
             if [*path.round_trips][-OUTAGE_ECHOES:] == [None] * OUTAGE_ECHOES:
                 path.round_trips.clear()
                 path.unanswered = {later: sent for later, sent in path.unanswered.items() if later > number}

@@ -32,7 +32,7 @@ from smeg.interface.underlay import Underlay
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, has_session
 from smeg.model.tunnels.path_state import Cause, Diagnosis
-from smeg.paths.evidence.endpoint_search import AFTER_RETURN, WAKE_DELAY, EndpointSearches, Search
+from smeg.paths.evidence.endpoint_search import RETURN_GRACE, WAKE_DELAY, EndpointSearches, Search
 from smeg.paths.evidence.outdated import OutdatedEvidence
 from smeg.paths.evidence.path_probes import PathProbes
 from smeg.paths.evidence.traffic import members_at, next_hops_to
@@ -133,7 +133,7 @@ class TunnelMonitor:
                 self.poll_soon(now)
             case m.LivenessChanged():
                 if (self._down - message.down) & self._reports.seen.silent.keys():
-                    self._returning_until = now + AFTER_RETURN
+                    self._returning_until = now + RETURN_GRACE
                     self._poll_fast_while_connecting(now)
                 self._down = message.down
             case m.SleptOrMoved():
@@ -166,7 +166,7 @@ class TunnelMonitor:
                 self._diagnoser.receive(message)
                 self._poll_by(now + WAKE_DELAY)
             case m.TunnelSuspected():
-                self._searches.doubted.update(self._planner.wireguard_keys([message.member]).values())
+                self._searches.force_ping.update(self._planner.wireguard_keys([message.member]).values())
                 self._meter.ping_host(message.member, now)
                 self.poll_soon(now)
             case m.DevicesServed():
@@ -259,7 +259,7 @@ class TunnelMonitor:
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
             self._poll_by(now + FAST_POLL)
         elif has_left_relay:
-            self._poll_by(now + drift.WATCH_AFTER_MOVE)
+            self._poll_by(now + drift.MONITOR_AFTER_MOVE)
         elif self._devices.stands_by and not self.port.is_usable:
             self._poll_by(now + STANDBY_POLL_SECONDS)
 
@@ -325,12 +325,12 @@ class TunnelMonitor:
         keepalives = self._interface.take_keepalive_counts()
         answered = searches.update(stats, now, planner.tunnels_to(active), keepalives, is_quiet)
         if searches.pending:
-            needed = planner.tunnels_to(in_use | self._prober.sought())
+            needed = planner.tunnels_to(in_use | self._prober.awaiting_direct_path())
             # Without a reset, WireGuard would go on repeating its handshake.
             self._interface.reset_peers(searches.end_unused(needed, now))
         if answered and searches.pending:
             # A relay forwards nothing before its own tunnel works.
-            searches.hurry(planner.relayed_by(answered), now)
+            searches.retry_by(planner.relayed_by(answered), now)
         for member in filter(None, map(planner.view.members.with_wireguard, searches.to_ping)):
             self._meter.ping_host(member.key, now)
         return answered
@@ -385,4 +385,4 @@ class TunnelMonitor:
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()
-            self._searches.hurry(self._searches.pending, now)
+            self._searches.retry_by(self._searches.pending, now)

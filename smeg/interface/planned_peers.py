@@ -27,7 +27,7 @@ from smeg.interface.desired_state import ChooseEndpoints, desired_state, member_
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.model.tunnels.interface import InterfaceState, WgPeer
 from smeg.paths.hops import Hops
-from smeg.paths.recursive_routes import ipv6_numbers
+from smeg.paths.recursive_routes import sorted_ipv6_ints
 from smeg.paths.view import View
 
 
@@ -46,7 +46,7 @@ class PlannedPeers:
         self._routed: Mapping[NodeKey, list[IPv6Network]] = {}
         """The prefixes that the routes give to each neighbour."""
         self._underlay: list[int] = []
-        """The `ipv6_numbers` of the endpoints that the neighbours publish."""
+        """The `sorted_ipv6_ints` of the endpoints that the neighbours publish."""
         self._dependencies = _Dependencies()
         self.hops = Hops(frozenset(), {})
         """How the members are reached. It changes with the next `update`."""
@@ -128,14 +128,14 @@ class PlannedPeers:
         self._neighbours[member.key] = member
         if is_relayed:
             self.relayed_keys.add(member.certified.wireguard)
-        for number in ipv6_numbers(member.record.wireguard):
+        for number in sorted_ipv6_ints(member.record.wireguard):
             insort(self._underlay, number)
 
     def _remove_neighbour(self, key: NodeKey) -> bytes:
         """Returns its WireGuard key."""
         member = self._neighbours.pop(key)
         self.relayed_keys.discard(member.certified.wireguard)
-        for number in ipv6_numbers(member.record.wireguard):
+        for number in sorted_ipv6_ints(member.record.wireguard):
             del self._underlay[bisect_left(self._underlay, number)]
         return member.certified.wireguard
 

@@ -88,7 +88,7 @@ class UdpTester:
                 continue
             self._planner.endpoints.pin(member, endpoint)
             if member.key not in view.by_tcp:
-                self._searches.answers_at(member.certified.wireguard, endpoint, now)
+                self._searches.note_response_from(member.certified.wireguard, endpoint, now)
         self._tests.update(now)
         if self._tests.udp_blocked:
             if not was_blocked and view.is_client:

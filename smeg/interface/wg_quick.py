@@ -45,7 +45,7 @@ def wg_quick(plan: InterfacePlan, private_key: str | None) -> str:
     return "\n".join([*lines, ""])
 
 
-def static_client(
+def single_peer_config(
     added: AddedDevice, plan: InterfacePlan, private_key: str, dns: Iterable[str] = (), zone: str = "smeg"
 ) -> str:
     """The config file for a device with a single peer. `added` is the daemon's response to `add-static`, and `plan` the

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.liveness.dissemination import Dissemination
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
@@ -78,7 +78,7 @@ class AntiEntropy:
         self._root_mismatches.keep_only(self._probes.monitored)
         self._state_mismatches.keep_only(self._probes.monitored)
 
-    def compare(self, sender: NodeKey, beat: Beat, own_lag: float, now: float) -> list[Message]:
+    def compare(self, sender: NodeKey, beat: HeartbeatMessage, own_lag: float, now: float) -> list[Message]:
         """Compare the digests in a heartbeat. Call this before the heartbeat is recorded as a sign of life."""
         wait = repair_delay(own_lag, beat.lag)
         if sender in self._probes.monitored:

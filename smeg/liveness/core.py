@@ -25,7 +25,7 @@ from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
-from smeg.liveness.heartbeat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.heartbeat_schedule import HeartbeatSchedule
 from smeg.liveness.hiding import ASKED_MEMBERS, HiddenMembers
 from smeg.liveness.isolation import SILENT_AFTER, Isolation
@@ -36,8 +36,8 @@ from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import FEW_MONITORED, Probes
 from smeg.liveness.pruning import Pruner
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.liveness.reports import SILENCE_SECONDS, LivenessReports, Reachability
+from smeg.liveness.roll_call import SILENT_EPOCHS, RollCall
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import GracePeriods
@@ -69,7 +69,7 @@ class Heartbeat(Scheduled):
         self._has_heartbeats = detection.fast
         self._random = random
         self._states = states = MemberStates(detection.restart_grace)
-        self._refresh = refresh = Refresh(own, detection.interval)
+        self._refresh = refresh = RollCall(own, detection.interval)
         self._lag_monitor = lag_monitor = LagMonitor(mesh)
         budget = WorkBudget(lag_monitor)
         grace = GracePeriods(detection.suspect_after, dead_for)
@@ -112,7 +112,7 @@ class Heartbeat(Scheduled):
                 return self._receive_from((message.sender,), message.payload, message.arrived_at or now, now)
             case m.HeartbeatsReceived():
                 return self._receive_from(message.senders, message.payload, message.arrived_at or now, now)
-            case m.CaughtUp() if self._lag_monitor.accept_caught_up(message, now):
+            case m.CaughtUp() if self._lag_monitor.try_finish_barrier(message, now):
                 return self._evaluate(message, now)
             case m.MembersChanged():
                 self._set_members(message, now)
@@ -184,14 +184,14 @@ class Heartbeat(Scheduled):
         self._isolation.add_contact(sender)
         if self._recipients.is_own_client(sender):
             # If this node is behind or thousands ping at once, its next heartbeat answers the clients instead.
-            is_behind = now > self._lag_monitor.read_until(now) + BEAT_EVERY
+            is_behind = now > self._lag_monitor.read_until(now) + HEARTBEAT_INTERVAL
             if is_behind or not self._recipients.try_spend_on(sender, Cost.PING, now):
                 return []
         # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
         return [self._recipients.send(sender, pack(PayloadKind.PONG, [])), *self._lag_monitor.catch_up(now)]
 
     def _receive_beats(self, senders: Sequence[NodeKey], data: bytes, arrived_at: float, now: float) -> list[Message]:
-        beat = Beat.unpack(data)
+        beat = HeartbeatMessage.unpack(data)
         self._refresh.validate_epoch(beat.epoch)
         lag, out = self._lag_monitor.lag(now), list[Message]()
         if lag and self._recipients.own_clients:
@@ -205,7 +205,7 @@ class Heartbeat(Scheduled):
             out += self._reply_to_beat(sender, beat, now)
         return out
 
-    def _reply_to_beat(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
+    def _reply_to_beat(self, sender: NodeKey, beat: HeartbeatMessage, now: float) -> list[Message]:
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
         is_metered = self._recipients.is_metered_client(sender)
         if (
@@ -315,7 +315,7 @@ class Heartbeat(Scheduled):
         out += self._reports.report_isolation(self._reachability(), schedule)
         out += self._update_recipients(schedule)
         out += self._reports.report_peer_lag(self._probes.monitored_peers)
-        if not self._lag_monitor.is_catching_up and self._poll_evaluation_due(schedule):
+        if not self._lag_monitor.awaits_barrier and self._poll_evaluation_due(schedule):
             out += self._lag_monitor.catch_up(schedule.now)
         return out
 
@@ -343,7 +343,7 @@ class Heartbeat(Scheduled):
         return self._detector.check(read_until, self._is_cut_off(now), now) if self._has_heartbeats else []
 
     def _own_beat(self, lag: float) -> bytes:
-        beat = Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, lag)
+        beat = HeartbeatMessage(self._refresh.epoch, self._anti_entropy.root, self._states.digest, lag)
         return beat.pack(PayloadKind.BEAT.value)
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:

@@ -16,7 +16,7 @@ from smeg.liveness.flap_damping import FlapDamping
 from smeg.liveness.member_states import MAX_INCARNATION, MemberState, MemberStates, StateUpdate, read_update
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.refresh import KEPT_EPOCHS, SILENT_EPOCHS, Refresh
+from smeg.liveness.roll_call import KEPT_EPOCHS, SILENT_EPOCHS, RollCall
 from smeg.liveness.work_budget import RESERVE, Cost
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
@@ -33,7 +33,7 @@ REPORTS_PER_UNIT = 4
 
 class Dissemination:
     def __init__(
-        self, own: NodeKey, refresh: Refresh, states: MemberStates, recipients: Recipients, epochs: Epochs
+        self, own: NodeKey, refresh: RollCall, states: MemberStates, recipients: Recipients, epochs: Epochs
     ) -> None:
         self._own = own
         self._refresh = refresh

@@ -24,7 +24,7 @@ from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.pruning import Pruner
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.refresh import FAN_OUT, SILENT_EPOCHS, Refresh, read
+from smeg.liveness.roll_call import FAN_OUT, SILENT_EPOCHS, RollCall, read
 from smeg.schedule import Schedule
 
 RECONNECT_EVERY = 2.0
@@ -43,7 +43,7 @@ class Epochs:
     def __init__(
         self,
         own: NodeKey,
-        refresh: Refresh,
+        refresh: RollCall,
         states: MemberStates,
         leadership: Leadership,
         recipients: Recipients,

@@ -24,7 +24,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.host_probes import HostProbes
-from smeg.liveness.lag import LATE, LagMonitor
+from smeg.liveness.lag import MIN_DELAY, LagMonitor
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
@@ -178,7 +178,7 @@ class FailureDetector:
             if self._budget.try_spend(Cost.PING, now, is_essential=True):
                 out += self._suspect(suspicion, now)
         if self._budget.is_used_up(now):
-            self._paused_until = now + LATE
+            self._paused_until = now + MIN_DELAY
         return out
 
     def _ping(self, read_until: float, now: float) -> list[Message]:

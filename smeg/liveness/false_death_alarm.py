@@ -18,7 +18,7 @@ FALSE_REPORTS = 20
 REPORT_WINDOW = 600.0
 """The alarm is raised for `FALSE_REPORTS` reports from one member within `REPORT_WINDOW` seconds."""
 MAX_REPORTS = 256
-EXCUSED_FOR = 30.0
+SUPPRESS_SECONDS = 30.0
 """Seconds after this node was away, in which the reports about that absence reach it."""
 
 
@@ -34,7 +34,7 @@ class FalseDeathAlarm:
 
     def excuse(self, now: float) -> None:
         """Ignore reports for a while: this node has slept, changed networks or lost its link, so they may be true."""
-        self._excused_until = now + EXCUSED_FOR
+        self._excused_until = now + SUPPRESS_SECONDS
 
     def count(self, sender: NodeKey, report: bytes, now: float) -> None:
         if now >= self._excused_until and all(report != known for _, known, _ in self._reports):

@@ -8,19 +8,19 @@ from msgspec import Struct
 
 from smeg.errors import RemoteError
 
-BEAT_EVERY = 1.0
+HEARTBEAT_INTERVAL = 1.0
 """Seconds. A higher rate would not detect failures sooner, because a missing heartbeat is followed up with pings."""
-METERED_EVERY = 60.0
+METERED_INTERVAL = 60.0
 """Seconds between two heartbeats of a client on a metered link, and between two pings to it."""
 _BEAT = struct.Struct(">cQ8sII")
 BEAT_BYTES = _BEAT.size
 
 
-class Beat(Struct, frozen=True):
+class HeartbeatMessage(Struct, frozen=True):
     """A heartbeat: 24 bytes on the wire, after the byte with its `PayloadKind`."""
 
     epoch: int
-    """The sender's current round of the mesh-wide roll call (`refresh.py`)."""
+    """The sender's current round of the mesh-wide roll call (`roll_call.py`)."""
     root: bytes
     """The digest of the sender's replica of the membership documents."""
     states: int
@@ -33,7 +33,7 @@ class Beat(Struct, frozen=True):
         return _BEAT.pack(kind, self.epoch, self.root, self.states, lag)
 
     @classmethod
-    def unpack(cls, payload: bytes) -> Beat:
+    def unpack(cls, payload: bytes) -> HeartbeatMessage:
         """Raises `RemoteError`."""
         if len(payload) != BEAT_BYTES:
             raise RemoteError("malformed", f"a heartbeat has {BEAT_BYTES} bytes, not {len(payload)}")

@@ -17,7 +17,7 @@ from __future__ import annotations
 from math import ceil, remainder
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.heartbeat import BEAT_EVERY, METERED_EVERY
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, METERED_INTERVAL
 from smeg.liveness.monitored_member import STAGGER
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
@@ -29,7 +29,7 @@ EARLY_SECONDS = 0.08
 MAX_SHIFT_SECONDS = 0.04
 """One heartbeat moves at most this far towards its phase. Together with `EARLY_SECONDS`, that is half of
 the delay after which an observer pings."""
-TO_ALL_FOR = 2.5 * BEAT_EVERY
+TO_ALL_FOR = 2.5 * HEARTBEAT_INTERVAL
 """Seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
 TO_ALL_EVERY = 120.0
 """Seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
@@ -57,7 +57,7 @@ class HeartbeatSchedule:
 
     def begin(self, now: float, jitter: float) -> None:
         """`jitter` is a random number between 0 and 1."""
-        self.next_at = now + jitter * BEAT_EVERY
+        self.next_at = now + jitter * HEARTBEAT_INTERVAL
         self._coalesce_for = jitter * EARLY_SECONDS
 
     def note_epoch(self, epoch: int, now: float) -> None:
@@ -77,7 +77,7 @@ class HeartbeatSchedule:
         is_quiet = now > self._to_all_until and not self._recipients.members.has_release_1_member
         planned = max(now, self.next_at or now)
         planned += self._shift(planned)
-        self.next_at = planned + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
+        self.next_at = planned + (METERED_INTERVAL if is_quiet and self._recipients.is_metered else HEARTBEAT_INTERVAL)
         receivers = self._recipients.for_heartbeats(is_quiet=is_quiet)
         staggered = self._recipients.staggered_observers
         self._second_half = tuple(key for key in receivers if key in staggered)
@@ -103,7 +103,7 @@ class HeartbeatSchedule:
             phase = next((peer.last_seen + CLIENT_PHASE for peer in heard if not peer.lag), None)
         if phase is None or self._recipients.is_metered:
             return 0.0
-        return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(phase - planned, BEAT_EVERY)))
+        return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(phase - planned, HEARTBEAT_INTERVAL)))
 
     def _note_contents(self, contents: object, now: float) -> None:
         is_metered = self._recipients.is_metered

@@ -22,7 +22,7 @@ from smeg.errors import RemoteError
 from smeg.gossip_versions import Since
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.refresh import Refresh
+from smeg.liveness.roll_call import RollCall
 from smeg.model.membership.rings import NOBODY
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
@@ -49,7 +49,7 @@ class HiddenMembers:
         own: NodeKey,
         hide_after: float,
         dead_for: Mapping[bytes, float],
-        refresh: Refresh,
+        refresh: RollCall,
         states: MemberStates,
         recipients: Recipients,
         random: Random,

@@ -23,10 +23,10 @@ SILENT_AFTER = 0.6
 """The fraction of its timeout after which a member counts as silent."""
 PING_EVERY = 1.0
 """Seconds between two rounds of pings."""
-PINGS = 64
+EAGER_PINGS = 64
 EAGER_ROUNDS = 30
 LATER_PINGS = 4
-"""A round has `PINGS` pings at first, and `LATER_PINGS` after `EAGER_ROUNDS` rounds."""
+"""A round has `EAGER_PINGS` pings at first, and `LATER_PINGS` after `EAGER_ROUNDS` rounds."""
 ENOUGH_CONTACTS = 12
 MAX_CONTACTS = 24
 """Includes the members that have found this node by their own pings."""
@@ -78,6 +78,6 @@ class Isolation:
         if len(self.contacts) >= ENOUGH_CONTACTS:
             return []
         self._rounds += 1
-        count = PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS
+        count = EAGER_PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS
         unknown = [key for key in peers if key not in hidden and key not in self.contacts]
         return self._random.sample(unknown, min(count, len(unknown)))

@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.model.timeouts import reported_lag
 
-LATE = 0.25
+MIN_DELAY = 0.25
 """Seconds. Shorter delays are ignored."""
 REMEMBERED_SECONDS = 60.0
 OVERLOAD_WINDOW = 20.0
@@ -44,17 +44,17 @@ class LagMonitor:
         """None until the first `update`."""
 
     @property
-    def is_catching_up(self) -> bool:
+    def awaits_barrier(self) -> bool:
         return self._asked_at is not None
 
     def catch_up(self, now: float) -> list[Message]:
         """Send the barrier, unless one is in flight."""
-        if self.is_catching_up:
+        if self.awaits_barrier:
             return []
         self._asked_at, self._paused = now, 0.0
         return [m.CatchUp(self._mesh, now)]
 
-    def accept_caught_up(self, answer: m.CaughtUp, now: float) -> bool:
+    def try_finish_barrier(self, answer: m.CaughtUp, now: float) -> bool:
         """Record the delay and return True if this is the awaited reply. A restarted actor may repeat an old one."""
         if answer.asked_at != self._asked_at:
             return False
@@ -64,17 +64,17 @@ class LagMonitor:
 
     def timer_was_late(self, seconds: float, now: float) -> None:
         uncounted = max(0.0, seconds - MAX_COUNTED_PAUSE)
-        if self.is_catching_up:
+        if self.awaits_barrier:
             # The delay of the answer will contain this time.
             self._paused += uncounted
         else:
             self._add_delay(seconds, uncounted, now)
 
     def _add_delay(self, seconds: float, uncounted: float, now: float) -> None:
-        if seconds > LATE:
+        if seconds > MIN_DELAY:
             self._delays.append((now, seconds, seconds - uncounted))
             self._longest = nlargest(2, [*self._longest, seconds])
-            self._lost += seconds - LATE
+            self._lost += seconds - MIN_DELAY
 
     def update(self, now: float) -> list[Message]:
         """Forget old delays, and report when an overload begins or ends."""
@@ -92,7 +92,7 @@ class LagMonitor:
     def lag(self, now: float) -> float:
         """The lag that this node reports in its heartbeats. Zero unless it was late within the last minute."""
         waiting = now - self.read_until(now)
-        waiting = waiting if waiting > LATE else 0.0
+        waiting = waiting if waiting > MIN_DELAY else 0.0
         longest, second = nlargest(2, [*self._longest, waiting]) if waiting else self._longest
         return reported_lag(longest, second, waiting)
 
@@ -101,5 +101,5 @@ class LagMonitor:
         return now if self._asked_at is None else self._asked_at
 
     def working_time(self, now: float) -> float:
-        """A clock that stands still during each delay, except for the delay's first `LATE` seconds."""
-        return min(now, self.read_until(now) + LATE) - self._lost
+        """A clock that stands still during each delay, except for the delay's first `MIN_DELAY` seconds."""
+        return min(now, self.read_until(now) + MIN_DELAY) - self._lost

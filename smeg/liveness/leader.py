@@ -1,4 +1,5 @@
-"""Determines the leader, and decides when this node starts an epoch: a round of the mesh-wide roll call (`refresh.py`).
+"""Determines the leader, and decides when this node starts an epoch: a round of the mesh-wide roll call
+(`roll_call.py`).
 
 - The leader is the live peer with the lowest key. It starts an epoch every interval, and has no other power.
 - While the mesh is *calm* (no member changes its state), epochs are further apart, because heartbeats detect failures.
@@ -16,7 +17,7 @@ from smeg.liveness.isolation import Isolation
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.pruning import Pruner
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
+from smeg.liveness.roll_call import SILENT_EPOCHS, RollCall
 from smeg.schedule import Schedule
 
 CALM_INTERVALS = 24
@@ -31,7 +32,7 @@ class Leadership:
     def __init__(
         self,
         own: NodeKey,
-        refresh: Refresh,
+        refresh: RollCall,
         states: MemberStates,
         isolation: Isolation,
         recipients: Recipients,

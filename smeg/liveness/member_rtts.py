@@ -17,7 +17,7 @@ SLOW = 0.25
 """In seconds. Only round-trip times of at least this length are reported."""
 STEPS_PER_DOUBLING = 2
 """Times are rounded up, so that small changes are not reported."""
-REMEMBERED = 4096
+MAX_CONNECTIONS = 4096
 
 
 class MemberRtts:
@@ -34,7 +34,7 @@ class MemberRtts:
         self._stale |= self._rtts.get(curve) != coarse
         self._rtts[curve] = coarse
         self._rtts.move_to_end(curve)
-        if len(self._rtts) > REMEMBERED:
+        if len(self._rtts) > MAX_CONNECTIONS:
             self._rtts.popitem(last=False)
 
     def members_changed(self) -> None:

@@ -28,7 +28,7 @@ from smeg.errors import RemoteError
 RECENT_FAILURE = 30.0
 """Seconds for which a failure counts as recent."""
 MAX_INCARNATION = 2**62
-FIRST_INCARNATION = 2**40
+MAX_FIRST_INCARNATION = 2**40
 """The highest incarnation that is accepted in the first update about a member."""
 MAX_STEP = 2**20
 """The most by which one update may raise an incarnation, so that nobody can use up the numbers."""
@@ -168,7 +168,7 @@ class MemberStates:
         """Whether an update wins against the newest one about its member, and has an acceptable incarnation."""
         newest = self._newest.get(update.member)
         if newest is None:
-            return update.incarnation <= FIRST_INCARNATION
+            return update.incarnation <= MAX_FIRST_INCARNATION
         limit = min(newest.incarnation + MAX_STEP, MAX_INCARNATION)
         return update.precedence > newest.precedence and update.incarnation <= limit
 

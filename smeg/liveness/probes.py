@@ -11,7 +11,7 @@ from heapq import nlargest
 from math import inf
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.heartbeat import METERED_EVERY
+from smeg.liveness.heartbeat import METERED_INTERVAL
 from smeg.liveness.local_health import CONTROL_PINGS
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.monitored_member import (
@@ -26,7 +26,7 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import MAX_LAG, NEWCOMER_GRACE, GracePeriods, TimeoutMargin, client_ping_pause, member_timeout
 
-METERED_TIMEOUT = 4 * METERED_EVERY
+METERED_TIMEOUT = 4 * METERED_INTERVAL
 """In seconds, for a client on a metered link and for the peers that it monitors."""
 TIMED_OUT_PING_INTERVAL = 1.0
 FEW_MONITORED = 50
@@ -188,7 +188,7 @@ class Probes:
 
     def _ping_interval(self, key: NodeKey, now: float) -> float:
         if self.is_metered(key):
-            return METERED_EVERY
+            return METERED_INTERVAL
         member = self.monitored[key]
         if not self._is_peer and member.silence(now) > self._suspect_after:
             return max(PING_INTERVAL, client_ping_pause(member.silence(now)))

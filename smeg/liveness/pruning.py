@@ -1,4 +1,4 @@
-"""Prunes the members that have missed the roll call (`refresh.py`), once their answers cannot be merely late.
+"""Prunes the members that have missed the roll call (`roll_call.py`), once their answers cannot be merely late.
 
 The decision waits until this node has read its queued messages, and longer while any node reports lag (`prune_delay`).
 """
@@ -12,7 +12,7 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
-from smeg.liveness.refresh import Refresh
+from smeg.liveness.roll_call import RollCall
 from smeg.model.timeouts import prune_delay
 
 
@@ -25,7 +25,7 @@ class PendingPrune(Struct):
 
 
 class Pruner:
-    def __init__(self, refresh: Refresh, states: MemberStates, probes: Probes) -> None:
+    def __init__(self, refresh: RollCall, states: MemberStates, probes: Probes) -> None:
         self._refresh = refresh
         self._states = states
         self._probes = probes

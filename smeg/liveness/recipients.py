@@ -19,7 +19,7 @@ from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
 
-CORRECT_EVERY = 1.0
+REPLY_INTERVAL = 1.0
 """Seconds between two replies to a member whose messages show that it is out of date."""
 FLOOD_PAUSE_PER_CLIENT = 0.0005
 """Seconds between two floods to this peer's clients, for each of them."""
@@ -126,7 +126,7 @@ class Recipients:
 
     def try_reserve_reply(self, key: NodeKey, now: float) -> bool:
         """Count a reply to a member that is out of date, if its rate limit and the work budget allow one."""
-        if key not in self.members or now < self._corrected_at.get(key, -CORRECT_EVERY) + CORRECT_EVERY:
+        if key not in self.members or now < self._corrected_at.get(key, -REPLY_INTERVAL) + REPLY_INTERVAL:
             return False
         if not self.try_spend_on(key, Cost.HISTORY, now):
             return False

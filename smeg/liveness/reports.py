@@ -12,7 +12,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.monitored_member import MonitoredMember
-from smeg.liveness.refresh import Refresh
+from smeg.liveness.roll_call import RollCall
 from smeg.model.timeouts import MAX_LAG, measured_lag
 from smeg.schedule import Schedule
 
@@ -31,7 +31,7 @@ class Reachability(Enum):
 
 
 class LivenessReports:
-    def __init__(self, mesh: str, states: MemberStates, refresh: Refresh) -> None:
+    def __init__(self, mesh: str, states: MemberStates, refresh: RollCall) -> None:
         self._mesh = mesh
         self._states = states
         self._refresh = refresh

@@ -58,7 +58,7 @@ class DerivedPaths:
     @property
     def needs_full_plan(self) -> bool:
         """Whether `hops_to` may be wrong: a detour is decrypted, or no live peer can forward encrypted packets."""
-        return bool(self._decrypting_detours) or self.relays.is_short_of_peers
+        return bool(self._decrypting_detours) or self.relays.lacks_usable_peer
 
     def _gets_packets(self, key: NodeKey) -> bool:
         return key != self._own.key and key in self._members.table and (key not in self._pruned or key in self._direct)

@@ -18,16 +18,16 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Route
 from smeg.model.tunnels.interface import Table
 
-CACHED = 1 << 14
+MAX_CACHED_ADDRESSES = 1 << 14
 """The most addresses whose integer value is cached, because each update of the interface needs them all."""
 
 
 def table_for(route: Route, endpoints: Sequence[int]) -> Table:
-    """The table for a route. `endpoints`: the `ipv6_numbers` of all endpoints to which packets may be sent."""
+    """The table for a route. `endpoints`: the `sorted_ipv6_ints` of all endpoints to which packets may be sent."""
     return Table.MAIN if route.overlay and not _contains_any(route.prefix, endpoints) else Table.UNMARKED
 
 
-def ipv6_numbers(endpoints: Iterable[Endpoint]) -> list[int]:
+def sorted_ipv6_ints(endpoints: Iterable[Endpoint]) -> list[int]:
     """The IPv6 addresses among these endpoints, as sorted integers."""
     return sorted(number for endpoint in endpoints if (number := _number(endpoint.host)) is not None)
 
@@ -42,7 +42,7 @@ def _contains_any(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
     return first < len(numbers) and numbers[first] <= int(prefix.broadcast_address)
 
 
-@lru_cache(maxsize=CACHED)
+@lru_cache(maxsize=MAX_CACHED_ADDRESSES)
 def _number(host: str) -> int | None:
     """A literal IPv6 address as a number. None for anything else."""
     try:

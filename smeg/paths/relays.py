@@ -98,7 +98,7 @@ class Relays:
         avoided = self._unable | members.decrypting_relays if members.decrypting_relays else self._unable
         self.avoided = avoided if self._leaves_peers(avoided) else self._unable
         """The members that relay for nobody, or only for clients whose records list them."""
-        self.is_short_of_peers = not self._leaves_peers(avoided | down if down else avoided)
+        self.lacks_usable_peer = not self._leaves_peers(avoided | down if down else avoided)
         """Whether every peer is dead, is down, or has to decrypt."""
 
     def _leaves_peers(self, without: AbstractSet[NodeKey]) -> bool:

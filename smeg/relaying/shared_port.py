@@ -26,9 +26,9 @@ REFRESH_FOR_UNKNOWN_SOURCE = 0.05
 """The same when a packet comes from an unknown endpoint: a NAT may have changed the port of a peer."""
 REFRESH_PAUSE_FACTOR = 5.0
 """The shortest pause after such a read, as a multiple of the time that it took. No packet is relayed during a read."""
-PAUSE_FACTOR = 20.0
+OFFLOAD_PAUSE_FACTOR = 20.0
 """The pause after an offload to the kernel, as a multiple of the time that it took."""
-MAX_ANSWERS = 64
+MAX_OWN_RESPONSES = 64
 
 
 class Probes(Protocol):
@@ -67,7 +67,7 @@ class SharedPort:
         self._offloaded_at = -inf
         self._moves_end_at: deque[float] = deque()
         """When the sessions of each pair that has moved to a direct path end."""
-        self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_ANSWERS)
+        self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_OWN_RESPONSES)
         self._awaited_initiations: frozenset[bytes] = frozenset()
         self.arrived_initiations: set[bytes] = set()
         """The awaited sender indexes with which a handshake has arrived."""
@@ -147,7 +147,7 @@ class SharedPort:
         if kind == INITIATION and packet[4:8] in self._awaited_initiations:
             self.arrived_initiations.add(packet[4:8])
         # A host that relays nothing needs no endpoints for its own handshakes.
-        if self._sessions or not self._table.is_for_own(packet):
+        if self._sessions or not self._table.is_for_this_host(packet):
             if not self._table.knows(source):
                 self._refresh_endpoints(port, REFRESH_FOR_UNKNOWN_SOURCE, now)
             elif kind != DATA:
@@ -174,7 +174,7 @@ class SharedPort:
             self._update_filter(self._port, schedule.now)
             if self._flows:
                 self._offload(self._port, schedule.now)
-        paused_until = self._offloaded_at + (1 + PAUSE_FACTOR) * self._port.last_offload.seconds
+        paused_until = self._offloaded_at + (1 + OFFLOAD_PAUSE_FACTOR) * self._port.last_offload.seconds
         if schedule.is_due(max(self._offload_at, paused_until)):
             self._offload_at = self._table.next_offload(schedule.now)
             self._offload(self._port, schedule.now)
@@ -187,7 +187,7 @@ class SharedPort:
 
     def _update_filter(self, port: WireGuardPort, now: float) -> None:
         """Extend the socket filter to new sessions, before their responses are forwarded and data can follow."""
-        sessions = self._table.session_numbers()
+        sessions = self._table.receiver_indexes()
         if sessions != self._sessions:
             self._offload_at = min(self._offload_at, self._table.next_offload(now))
             self._sessions = sessions

@@ -162,7 +162,7 @@ class RelayTable:
         """Whether a neighbour has this endpoint."""
         return source in self._neighbours
 
-    def is_for_own(self, handshake: bytes) -> bool:
+    def is_for_this_host(self, handshake: bytes) -> bool:
         """Whether an initiation or a response is addressed to this host. Both end with `mac1` and `mac2`."""
         return mac1(handshake[:-32], self._own) == handshake[-32:-16]
 
@@ -215,7 +215,7 @@ class RelayTable:
             self.flow_changes += 1
 
     def _route_initiation(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
-        if self.is_for_own(packet) or not self._rate_limits.take(sender, now):
+        if self.is_for_this_host(packet) or not self._rate_limits.take(sender, now):
             return None
         member = self._receiver(packet)
         if member is None:
@@ -302,7 +302,7 @@ class RelayTable:
             if session.ends == ends:
                 session.until = min(session.until, at)
 
-    def session_numbers(self) -> frozenset[int]:
+    def receiver_indexes(self) -> frozenset[int]:
         """The numbers of all sessions."""
         return frozenset(int.from_bytes(number, "little") for _, number in self._sessions)
 

@@ -39,7 +39,7 @@ from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
 from smeg.domains import DEFAULT_ZONE, without_zone
 from smeg.errors import LocalError, SmegError
-from smeg.interface.wg_quick import DeviceFile, static_client
+from smeg.interface.wg_quick import DeviceFile, single_peer_config
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import device_key, proof
 from smeg.model.routes.load_balancing import part_of
@@ -73,7 +73,7 @@ def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: 
     shared = _shared_networks(ask, plan, (added.get("endpoints") or [])[:1]) if plan.get("ipv4") else []
     plan["routes"] = [*plan.get("routes", ()), *shared]
     client = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
-    return client, static_client(added, plan, wireguard_text(key.reveal()), dns, _dns_zone() if dns else "")
+    return client, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, _dns_zone() if dns else "")
 
 
 def _shared_networks(ask: Ask, plan: InterfacePlan, endpoints: Iterable[str]) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.wire import PayloadKind, pack
 from tests.helpers.builders import MadeMesh
 
@@ -17,4 +17,4 @@ EVICTION = pack(PayloadKind.DOCUMENTS, [_HOME.evict(_NODE).raw])
 
 
 def beat(epoch: int) -> bytes:
-    return Beat(epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+    return HeartbeatMessage(epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)

@@ -19,7 +19,7 @@ from smeg.documents.records import Route
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.interface.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from smeg.interface.interface import BRIEF_KEEPALIVE, RETRY_AFTER
-from smeg.interface.plan import difference
+from smeg.interface.operations import difference
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import (
     AddRoute,

@@ -11,14 +11,14 @@ from types import SimpleNamespace
 from actors.gossip.heartbeats import HEARTBEAT, MAX_READS_PER_SECOND, PAUSE_SECONDS, UdpHeartbeats
 from smeg import messages as m
 from smeg.edges.gossip.heartbeat_format import mesh_hash, seal
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.membership.address_book import AddressBook
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
 from tests.helpers.nodes import GENEROUS
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, MESH, changed
 
-BEAT = Beat(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+BEAT = HeartbeatMessage(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
 
 
 def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:

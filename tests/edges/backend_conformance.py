@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv6Network
 
 from smeg.documents.keys import x25519_public
-from smeg.interface.plan import difference
+from smeg.interface.operations import difference
 from smeg.model.tunnels.interface import (
     InterfaceState,
     RemovePeer,

@@ -15,7 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, x25519_public
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
-from smeg.interface.plan import difference
+from smeg.interface.operations import difference
 from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,

@@ -6,7 +6,7 @@ import socket
 from ipaddress import IPv6Interface, IPv6Network
 
 from smeg.edges.wireguard.routes import PROTOCOL
-from smeg.interface.plan import difference
+from smeg.interface.operations import difference
 from smeg.model.host_setup.kernel_routing import OVERLAY_TABLE
 from smeg.model.tunnels.interface import (
     DIRECT_MARK,

@@ -27,7 +27,7 @@ from smeg.edges.gossip.udp_heartbeats import (
     HeartbeatChannel,
 )
 from smeg.errors import RemoteError
-from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import BEAT_BYTES, HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
@@ -35,8 +35,8 @@ from tests.helpers.nodes import make_world
 
 SENDER, RECEIVER = b"s" * 32, b"h" * 32
 BEAT = PayloadKind.BEAT.value + bytes(BEAT_BYTES - 1)
-OTHER = Beat(7, b"x" * 8, 7, 0.0).pack(PayloadKind.BEAT.value)
-STALLED = Beat(0, bytes(8), 0, 6.0).pack(PayloadKind.BEAT.value)
+OTHER = HeartbeatMessage(7, b"x" * 8, 7, 0.0).pack(PayloadKind.BEAT.value)
+STALLED = HeartbeatMessage(0, bytes(8), 0, 6.0).pack(PayloadKind.BEAT.value)
 PATIENCE = 60.0
 FULL = len(seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash("home"), BEAT)]))
 BRIEF = len(seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash("home"), BEAT)], brief=True))
@@ -57,7 +57,7 @@ class Pair:
     def beat(self, mesh: str = "home", beat: bytes = BEAT) -> bool:
         """Send a heartbeat. Returns whether it went by datagram only. Otherwise the receiver gets it over the
         connection."""
-        self.now += BEAT_EVERY
+        self.now += HEARTBEAT_INTERVAL
         if self.sender.send(RECEIVER, mesh, beat, lambda: self.endpoints, self.now):
             return True
         for offer in self.receiver.offer(SENDER, (HOST, self.port), self.now):
@@ -154,7 +154,7 @@ def test_the_endpoint_that_answers_is_used_whichever_it_is(pair: Pair) -> None:
 def test_where_no_datagram_arrives_all_beats_go_by_the_connection(pair: Pair) -> None:
     pair.endpoints = [Endpoint(HOST, free_port())]
     sent = 0
-    for _ in range(round(2 * OFFER_MAX_WAIT / BEAT_EVERY)):
+    for _ in range(round(2 * OFFER_MAX_WAIT / HEARTBEAT_INTERVAL)):
         before = pair.sender.counts["messages-out"]
         assert not pair.beat()
         sent += pair.sender.counts["messages-out"] - before
@@ -227,14 +227,14 @@ def test_a_change_is_not_lost_if_only_brief_datagrams_have_followed_it(pair: Pai
 def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
     pair.agree()
     assert pair.beat("home")
-    pair.now -= 0.8 * BEAT_EVERY
+    pair.now -= 0.8 * HEARTBEAT_INTERVAL
     assert pair.beat("work", OTHER)
     before = pair.sender.counts["messages-out"]
     for _ in range(10):
         assert pair.beat("home")
-        pair.now -= 0.8 * BEAT_EVERY
+        pair.now -= 0.8 * HEARTBEAT_INTERVAL
         assert pair.beat("work", OTHER)
-        pair.now -= 0.2 * BEAT_EVERY
+        pair.now -= 0.2 * HEARTBEAT_INTERVAL
     assert pair.sender.counts["messages-out"] - before <= 11
     assert sorted(pair.heard()[-2:]) == sorted([(mesh_hash("home"), BEAT), (mesh_hash("work"), OTHER)])
 

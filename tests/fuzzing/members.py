@@ -11,7 +11,7 @@ from smeg.documents.keys import SIGNATURE_BYTES, sign
 from smeg.documents.verifier import Verifier
 from smeg.edges.gossip import frames
 from smeg.errors import RemoteError
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.messages import Channel
 from smeg.paths.agreements import path_messages
@@ -46,7 +46,7 @@ class Gossip(_FromMember):
         lists = [], [number], [key], [key, number[4:]], [number, key], [update], [number * 2, number + b"\0\1"]
         for channel in (Channel.MEMBERSHIP, Channel.HEARTBEAT, Channel.JOIN):
             yield from (channel.value + pack(kind, items) for kind in PayloadKind for items in lists)
-        yield Channel.HEARTBEAT.value + Beat(1, bytes(8), 0, 0).pack(PayloadKind.BEAT.value)
+        yield Channel.HEARTBEAT.value + HeartbeatMessage(1, bytes(8), 0, 0).pack(PayloadKind.BEAT.value)
         yield Channel.DIAL_BACK.value + pack(PayloadKind.DIAL_BACK_REQUEST, [number, key])
 
     def feed(self, data):
@@ -65,8 +65,8 @@ _TEST_STEPS = [
     steps.pack(step)
     for step in (
         steps.Announcement(b"abcd", bytes(32)),
-        steps.Watching(b"abcd", bytes(16)),
-        steps.Question(b"abcd", bytes(16), True),
+        steps.AnnouncementAck(b"abcd", bytes(16)),
+        steps.ReportRequest(b"abcd", bytes(16), True),
         steps.Report(b"abcd", None, True, False, False, 1),
     )
 ]

@@ -15,9 +15,9 @@ from smeg.edges.serving.metrics_server import MetricsServer
 from smeg.edges.underlay.nat64 import read_prefixes
 from smeg.edges.wireguard.port import split_gro_batch
 from smeg.errors import LocalError, RemoteError, SmegError
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, is_response_to
 from smeg.paths.evidence.path_probes import PathProbes
 from tests.edges.routers import emulated_router as emulated
 from tests.fuzzing.target import Target, choose, choosing
@@ -76,12 +76,12 @@ class Datagrams(Target):
         yield from (packet for packet, _ in alice.take_due(0))
         yield from (relaying.initiate(relaying.CAROL), relaying.answer(7, relaying.ONE), relaying.cookie(relaying.ONE))
         yield relaying.data(relaying.TWO) * 3
-        yield heartbeat_format.seal(bytes(4), bytes(16), 1, [(b"mesh", Beat(1, bytes(8), 0, 0).pack(b"B"))])
+        yield heartbeat_format.seal(bytes(4), bytes(16), 1, [(b"mesh", HeartbeatMessage(1, bytes(8), 0, 0).pack(b"B"))])
 
     def feed(self, data):
         with suppress(RemoteError):
             heartbeat_format.unseal(data, bytes(16))
-        answered(data, bytes(ENTROPY_BYTES))
+        is_response_to(data, bytes(ENTROPY_BYTES))
         self._probes.receive(data, relaying.A)
         table, packets = relaying.connected(relaying.relay()), list(split_gro_batch(data))
         assert b"".join(packets) == data

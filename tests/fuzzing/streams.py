@@ -17,7 +17,7 @@ from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_MAX_WAIT, Heart
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, DnsServer
 from smeg.errors import RemoteError
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 from tests.edges.transports import HOST, free_port
@@ -92,7 +92,7 @@ class UdpHeartbeats(Target):
 
     STEPS = "negotiation", "sealed", "brief", "raw", "own beat", "ping", "wait"
     _KINDS = PayloadKind.UDP_HEARTBEAT_OFFER, PayloadKind.UDP_HEARTBEAT_ACK, PayloadKind.UDP_HEARTBEAT_SHORT
-    _BEAT = Beat(1, bytes(8), 0, 0).pack(PayloadKind.BEAT.value)
+    _BEAT = HeartbeatMessage(1, bytes(8), 0, 0).pack(PayloadKind.BEAT.value)
 
     def __init__(self) -> None:
         self._node, self._member, self._at, self._now = HeartbeatChannel(), _udp_socket(), (HOST, free_port()), 0.0
@@ -142,7 +142,7 @@ class UdpHeartbeats(Target):
 
     def _is_heard(self, datagram):
         self._member.sendto(datagram, self._at)
-        return bool([Beat.unpack(beat) for each in self._node.receive() for _, beat in each.beats])
+        return bool([HeartbeatMessage.unpack(beat) for each in self._node.receive() for _, beat in each.beats])
 
     def close(self):
         self._node.close()

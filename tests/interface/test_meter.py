@@ -21,7 +21,7 @@ from smeg.interface.meter import (
     Echo,
     MeasuredPaths,
 )
-from smeg.paths.evidence.path_mtu import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL, STEP, PathMtuSearch
+from smeg.paths.evidence.path_mtu import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL_PROBE, STEP_BYTES, PathMtuSearch
 from smeg.schedule import Schedule, act_until_settled
 from tests.helpers.builders import QUICK
 
@@ -77,7 +77,7 @@ def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(mtu: int, los
     link.run(RAISE_INTERVAL / 2)
     assert link.size <= max(mtu, MIN_MTU)
     if not lost:
-        assert link.size > min(mtu, MTU) - STEP
+        assert link.size > min(mtu, MTU) - STEP_BYTES
 
 
 def test_a_link_that_takes_less_is_noticed_soon_and_one_that_takes_more_after_a_while() -> None:
@@ -107,7 +107,7 @@ def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when
 def test_an_upload_that_fills_a_queue_does_not_make_a_path_narrow(idle_for: int, full_for: int) -> None:
     link = Link(1500)
     link.run(idle_for)
-    link.round_trip, link.mtu = 2.5, SMALL
+    link.round_trip, link.mtu = 2.5, SMALL_PROBE
     assert link.run(full_for, lambda: link.size < MTU) == full_for
     link.mtu = 1500
     assert link.run(60, lambda: link.size < MTU) == 60
@@ -130,7 +130,7 @@ def test_a_silent_path_gets_no_probes_of_other_sizes_until_it_answers() -> None:
     """The cause may be an overloaded relay."""
     link = Link(0)
     link.run(2)
-    assert link.sizes == {SMALL, MTU}
+    assert link.sizes == {SMALL_PROBE, MTU}
     link.mtu = 1340
     assert link.run(60, lambda: link.size == 1340) <= 3
 
@@ -181,22 +181,25 @@ def test_a_relayed_path_is_measured_when_it_lasts_or_moves() -> None:
     paths.used([ONE, other], MTU, 0.0, relayed={ONE, other})
     assert paths.take_due(Schedule(0.0)) == []
     paths.restart({other})
-    assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(0.9))] == [(other, MTU), (other, SMALL)]
-    assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(RELAYED_DELAY))] == [(ONE, MTU), (ONE, SMALL)]
+    assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(0.9))] == [(other, MTU), (other, SMALL_PROBE)]
+    assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(RELAYED_DELAY))] == [
+        (ONE, MTU),
+        (ONE, SMALL_PROBE),
+    ]
 
 
 def test_the_mtu_of_a_path_through_lagging_relays_is_measured_later() -> None:
     paths = MeasuredPaths()
     paths.used([ONE], MTU, 0.0, relayed={ONE}, delay=8.0)
     assert paths.take_due(Schedule(RELAYED_DELAY + 7.9)) == []
-    assert [echo.size for echo in paths.take_due(Schedule(RELAYED_DELAY + 8.0))] == [MTU, SMALL]
+    assert [echo.size for echo in paths.take_due(Schedule(RELAYED_DELAY + 8.0))] == [MTU, SMALL_PROBE]
 
 
 def test_of_many_members_the_first_ones_are_measured() -> None:
     paths = MeasuredPaths()
     keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MAX_MEASURED)]
     paths.used(keys, MTU, 0.0)
-    assert [echo.to for echo in paths.take_due(Schedule(0.0)) if echo.size == SMALL] == keys[:MAX_MEASURED]
+    assert [echo.to for echo in paths.take_due(Schedule(0.0)) if echo.size == SMALL_PROBE] == keys[:MAX_MEASURED]
     # When the first ones have fallen silent, others get their turn.
     paths.take_due(Schedule(USED_FOR))
     paths.used(keys[MAX_MEASURED:], MTU, USED_FOR)
@@ -232,7 +235,7 @@ def test_an_outage_that_ends_between_the_large_packets_and_a_small_one_does_not_
     while rounds < silent_rounds + 3:
         if sizes := search.take_due(Schedule(now)):
             rounds += 1
-            for size in sizes if rounds > silent_rounds else [SMALL] if rounds == silent_rounds else []:
+            for size in sizes if rounds > silent_rounds else [SMALL_PROBE] if rounds == silent_rounds else []:
                 search.answered(size, now + 0.5)
         assert search.size == MTU
         now += 1.0

@@ -6,7 +6,7 @@ import pytest
 
 from smeg.documents.certificates import Role
 from smeg.interface.desired_state import desired_state
-from smeg.interface.plan import difference
+from smeg.interface.operations import difference
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import InterfaceState
 from smeg.replacing import replace

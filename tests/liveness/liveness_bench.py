@@ -22,7 +22,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.liveness.core import UPDATE_EVERY, Heartbeat
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.refresh import Refresh
+from smeg.liveness.roll_call import RollCall
 from smeg.model.membership.members import Members, Ranks
 from smeg.wire import PayloadKind, pack
 from tests.helpers.builders import MadeMesh, NodeLedger, grant
@@ -85,9 +85,9 @@ def ranks(size: int) -> Ranks:
     return Ranks.of(tuple(NodeKey(number.to_bytes(2, "big") * 16) for number in range(size)))
 
 
-def refresh_of(known: Ranks, answered: Iterable[int] = (), epoch: int = 7, own: NodeKey | None = None) -> Refresh:
+def refresh_of(known: Ranks, answered: Iterable[int] = (), epoch: int = 7, own: NodeKey | None = None) -> RollCall:
     """The refresh of a node that has heard the answers of these ranks."""
-    made = Refresh(own or NodeKey(b"nobody".ljust(32)), HB)
+    made = RollCall(own or NodeKey(b"nobody".ljust(32)), HB)
     made.set_members(known, known)
     made.enter(epoch, 0.0)
     for rank in answered:

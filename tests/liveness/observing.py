@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.membership.rings import RINGS
 from smeg.model.timeouts import NEWCOMER_GRACE
@@ -48,7 +48,7 @@ class Observer(OneCore):
 
     def run(self, seconds: float, *silent: NodeKey, lag: float = 0.0) -> None:
         """All live watched members but the silent ones send heartbeats, and answer pings."""
-        beat = Beat(0, bytes(8), 0, lag).pack(PayloadKind.BEAT.value)
+        beat = HeartbeatMessage(0, bytes(8), 0, lag).pack(PayloadKind.BEAT.value)
         for _ in range(round(seconds / STEP)):
             self.emitted.clear()
             self.pass_time(STEP)

@@ -4,7 +4,7 @@ verdicts."""
 from __future__ import annotations
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.refresh import GRACE, read
+from smeg.liveness.roll_call import ANSWER_WINDOW, read
 from smeg.model.membership.members import Members, Ranks
 from smeg.wire import unpack
 from tests.liveness.liveness_bench import (
@@ -83,7 +83,7 @@ def test_an_expired_member_need_not_answer_and_is_new_when_the_clock_is_set_back
     node.deliver(changed(EVERYBODY, [LAST]))
     run_epochs(node, (1, 2, 3), LAST)
     node.deliver(changed(EVERYBODY))
-    node.pass_time(GRACE + 0.1)
+    node.pass_time(ANSWER_WINDOW + 0.1)
     assert node.pruned == frozenset()
     run_epochs(node, (4, 5), LAST)
     assert node.pruned == frozenset()

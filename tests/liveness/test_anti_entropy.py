@@ -7,7 +7,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import REPAIR_INTERVAL
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.timeouts import REPAIR_AFTER
 from smeg.wire import PayloadKind, pack
@@ -21,7 +21,7 @@ def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths_and_th
     node.receive(pack(PayloadKind.STATE_UPDATES, [claim.raw]))
     node.emitted.clear()
     for _ in range(4):
-        node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), PEERS[2])
+        node.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), PEERS[2])
         node.pass_time(0.5)
     assert (PEERS[2], pack(PayloadKind.STATE_UPDATES, [claim.raw])) in node.sent()
     assert (PEERS[2], node.core._refresh.history()) in node.sent()
@@ -33,7 +33,7 @@ def repaired_with(node: OneCore, sender: NodeKey, *roots: bytes) -> list[float]:
     began = []
     for root in roots:
         node.emitted.clear()
-        node.receive(Beat(node.core._refresh.epoch, root, 0, 0.0).pack(PayloadKind.BEAT.value), sender)
+        node.receive(HeartbeatMessage(node.core._refresh.epoch, root, 0, 0.0).pack(PayloadKind.BEAT.value), sender)
         began += [node.now for message in node.emitted if message == m.DigestDiffers(MESH.id, sender)]
         node.pass_time(0.5)
     return began
@@ -63,7 +63,7 @@ def repairs(*differing: bytes) -> list[float]:
     began = []
     for root in differing:
         node.emitted.clear()
-        node.receive(Beat(0, root, 0, 0.0).pack(PayloadKind.BEAT.value), watched[0])
+        node.receive(HeartbeatMessage(0, root, 0, 0.0).pack(PayloadKind.BEAT.value), watched[0])
         began += [node.now - 100.0 for message in node.emitted if isinstance(message, m.DigestDiffers)]
         node.pass_time(0.5)
     return began
@@ -104,6 +104,6 @@ def test_a_repair_waits_for_the_news_that_a_late_member_has_yet_to_read(lag: flo
     node = OneCore(SECOND, detection=FAST)
     began = node.now
     while m.DigestDiffers(MESH.id, PEERS[2]) not in node.emitted and node.now < began + 10:
-        node.receive(Beat(0, b"\x01" * 8, 0, lag).pack(PayloadKind.BEAT.value), PEERS[2])
+        node.receive(HeartbeatMessage(0, b"\x01" * 8, 0, lag).pack(PayloadKind.BEAT.value), PEERS[2])
         node.pass_time(0.25)
     assert node.now - began == pytest.approx(REPAIR_AFTER + lag, abs=0.5)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.heartbeat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.variations import long_cases
@@ -70,7 +70,7 @@ def seconds_until_back(seed: int) -> float:
 
 @pytest.mark.parametrize("seed", [2, *long_cases(4)])
 def test_a_member_that_is_thought_dead_refutes_that_after_its_next_heartbeat(seed: int) -> None:
-    assert seconds_until_back(seed) < BEAT_EVERY + 0.3
+    assert seconds_until_back(seed) < HEARTBEAT_INTERVAL + 0.3
 
 
 def warned(seconds: float) -> int:
@@ -80,7 +80,7 @@ def warned(seconds: float) -> int:
     node.pass_time(0.1)
     node.emitted.clear()
     for _ in range(round(seconds / 0.2)):
-        node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), NEAR[1])
+        node.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), NEAR[1])
         node.pass_time(0.2)
     return node.sent(PayloadKind.STATE_UPDATES).count((NEAR[1], gone(NEAR[1])))
 

@@ -8,9 +8,9 @@ from functools import partial
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness import refresh
+from smeg.liveness import roll_call
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.refresh import SILENT_EPOCHS
+from smeg.liveness.roll_call import SILENT_EPOCHS
 from smeg.wire import PayloadKind, unpack
 from tests.liveness.liveness_bench import (
     HB,
@@ -22,7 +22,7 @@ from tests.liveness.liveness_bench import (
     members,
     run_epochs,
 )
-from tests.liveness.liveness_bench import refresh as answers
+from tests.liveness.liveness_bench import roll_call as answers
 
 QUICK = DetectionConfig(0.5, fast=False)
 """So short an interval that two more epochs begin before one is judged."""
@@ -43,7 +43,7 @@ def finds_the_dead(detection: DetectionConfig) -> bool:
 def test_so_many_epochs_are_kept_that_three_are_there_when_the_first_of_them_is_judged(
     kept: int, quick: bool, slow: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(refresh, "KEPT_EPOCHS", kept)
+    monkeypatch.setattr(roll_call, "KEPT_EPOCHS", kept)
     assert (finds_the_dead(QUICK), finds_the_dead(SLOW)) == (quick, slow)
 
 

@@ -11,7 +11,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.failure_detector import RESEND_EVERY, SUSPICION_LIFETIME
-from smeg.liveness.heartbeat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.membership.members import Members
 from smeg.model.timeouts import NEWCOMER_GRACE
@@ -39,8 +39,8 @@ def test_heartbeats_report_a_single_delay_and_a_multiple_of_repeated_delays_for_
     def reported_after(seconds: float) -> float:
         observer.run(seconds)
         observer.emitted.clear()
-        observer.pass_time(BEAT_EVERY)
-        return Beat.unpack(observer.sent(PayloadKind.BEAT)[-1][1]).lag
+        observer.pass_time(HEARTBEAT_INTERVAL)
+        return HeartbeatMessage.unpack(observer.sent(PayloadKind.BEAT)[-1][1]).lag
 
     for delay, lag in ((2.5, 2.5), (0.5, 2.5), (2.0, 6.0)):
         observer.now = observer.core.next_deadline() + delay
@@ -51,7 +51,7 @@ def test_heartbeats_report_a_single_delay_and_a_multiple_of_repeated_delays_for_
 
 def test_a_node_that_has_stalled_gives_a_silent_member_the_usual_time_to_answer_pings() -> None:
     observer = Observer()
-    observer.run(BEAT_EVERY, SUBJECT)
+    observer.run(HEARTBEAT_INTERVAL, SUBJECT)
     observer.now += 2 * TIMEOUT
     observer.run(TIMEOUT / 2 - 2 * STEP, SUBJECT)
     assert observer.suspected == []
@@ -76,7 +76,7 @@ def test_a_peer_that_becomes_a_client_has_time_to_connect_anew() -> None:
     known = members(2)
     server, laptop = known
     node = OneCore(server, known, DetectionConfig(interval=1000.0))
-    beat = Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+    beat = HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
     node.receive(beat, laptop)
     as_client = replace(known[laptop], record=replace(known[laptop].record, client="tcp+udp"))
     node.deliver(changed(Members.of({server: known[server], laptop: as_client})))
@@ -216,7 +216,7 @@ def cut_off(known: Members) -> OneCore:
     node = OneCore(own, known, detection=DetectionConfig(interval=60.0))
     for _ in range(12):
         for key in known.keys() - {own}:
-            node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
+            node.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
         node.pass_time(1.0)
     node.pass_time(TIMEOUT + 2.0)
     return node
@@ -261,7 +261,7 @@ def test_a_client_suspects_nobody_and_pings_other_peers_when_its_own_are_silent(
     assert node.sent(PayloadKind.SUSPECT) == []
     assert (node.pruned, node.down, node.timed_out_peers) == (frozenset(), frozenset(), own)
     node.emitted.clear()
-    node.pass_time(BEAT_EVERY)
+    node.pass_time(HEARTBEAT_INTERVAL)
     assert {to for to, _ in node.sent(PayloadKind.PING)} - own
 
 

@@ -15,10 +15,10 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import BEAT_BYTES, HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.monitored_member import STAGGER
-from smeg.liveness.refresh import FIRST_EPOCH, GRACE, MAX_JUMP, SILENT_EPOCHS
+from smeg.liveness.roll_call import ANSWER_WINDOW, MAX_FIRST_EPOCH, MAX_JUMP, SILENT_EPOCHS
 from smeg.model.membership.members import Members
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
@@ -63,7 +63,7 @@ def test_a_member_is_pruned_at_the_third_seen_epoch_without_its_answer_and_not_b
     run_epochs(node, (4, 5), THIRD)
     assert node.pruned == frozenset()
     node.receive(refresh(6, {6: all_but(THIRD)}))
-    node.pass_time(GRACE - 0.1)
+    node.pass_time(ANSWER_WINDOW - 0.1)
     assert node.pruned == frozenset(), "an answer may still come"
     node.pass_time(0.2)
     assert node.pruned == {THIRD}
@@ -74,7 +74,7 @@ def test_an_answer_in_the_grace_of_the_third_epoch_is_in_time() -> None:
     run_epochs(node, (1, 2, 3))
     run_epochs(node, (4, 5), THIRD)
     node.receive(refresh(6, {6: all_but(THIRD)}))
-    node.pass_time(GRACE - 0.1)
+    node.pass_time(ANSWER_WINDOW - 0.1)
     node.receive(refresh(6, {6: [THIRD]}), LAST)
     node.pass_time(HB)
     assert node.pruned == frozenset()
@@ -95,11 +95,11 @@ def test_a_silent_leader_is_challenged_and_followed_by_the_next_and_the_next() -
     node.receive(refresh(1, {1: EVERYBODY}))
     node.pass_time(SILENT_EPOCHS * HB - 0.1)
     assert node.epochs == [1]
-    node.pass_time(GRACE)
+    node.pass_time(ANSWER_WINDOW)
     assert (node.epochs, node.leader) == ([1, 2], FIRST)
     node.pass_time(0.2)
     assert (node.leader, node.pruned) == (SECOND, frozenset({FIRST}))
-    node.pass_time(SILENT_EPOCHS * HB + GRACE)
+    node.pass_time(SILENT_EPOCHS * HB + ANSWER_WINDOW)
     assert (node.leader, node.pruned) == (THIRD, frozenset({FIRST, SECOND}))
     assert node.epochs[:3] == [1, 2, 3]
     node.pass_time(HB)
@@ -240,7 +240,7 @@ ANSWERS = struct.pack(">QB", 9, 0)
         pack(PayloadKind.REFRESH, [HEAD + TAG, HEAD + b"\x02" + bytes(300)]),
         pack(PayloadKind.REFRESH, [HEAD + TAG, HEAD + b"\x03\xff"]),
         pack(PayloadKind.REFRESH, [HEAD + TAG] + [ANSWERS + b"\xff"] * 50),
-        pack(PayloadKind.REFRESH, [struct.pack(">Q", FIRST_EPOCH + 1) + TAG]),
+        pack(PayloadKind.REFRESH, [struct.pack(">Q", MAX_FIRST_EPOCH + 1) + TAG]),
         pack(PayloadKind.REFRESH, [HEAD + TAG, ANSWERS + b"\xff"])[:-1],
     ],
 )
@@ -255,7 +255,7 @@ def test_a_malformed_refresh_breaks_nothing(payload: bytes) -> None:
 def test_no_member_can_use_up_the_numbers_of_the_epochs() -> None:
     node = OneCore(SECOND)
     run_epochs(node, (1, 2))
-    for leap in (MAX_JUMP + 3, FIRST_EPOCH, 2**62, 2**64 - 1):
+    for leap in (MAX_JUMP + 3, MAX_FIRST_EPOCH, 2**62, 2**64 - 1):
         node.receive(refresh(leap, {}), sender=LAST)
     run_epochs(node, (3, 4))
     assert node.epochs == [1, 2, 3, 4]
@@ -295,10 +295,10 @@ def test_no_bytes_of_a_member_make_the_core_raise(
 
 @given(st.integers(0, 2**63), st.binary(min_size=8, max_size=8), st.integers(0, 2**32 - 1), st.integers(0, 10**6))
 def test_a_beat_reads_as_it_was_written(epoch: int, root: bytes, states: int, lag: int) -> None:
-    beat = Beat(epoch, root, states, lag / 1000)
+    beat = HeartbeatMessage(epoch, root, states, lag / 1000)
     packed = beat.pack(PayloadKind.BEAT.value)
     assert len(packed) == BEAT_BYTES == 24 + 1
-    assert Beat.unpack(packed) == beat
+    assert HeartbeatMessage.unpack(packed) == beat
 
 
 def test_in_a_quiet_mesh_a_node_wakes_only_for_its_heartbeats_and_once_an_interval(monkeypatch) -> None:
@@ -319,9 +319,9 @@ def test_in_a_quiet_mesh_a_node_wakes_only_for_its_heartbeats_and_once_an_interv
         woken.clear()
         for _ in range(seconds):
             for key in others:
-                beat = Beat(1, EMPTY_ROOT, node.core._states.digest, 0.0)
+                beat = HeartbeatMessage(1, EMPTY_ROOT, node.core._states.digest, 0.0)
                 node.receive(beat.pack(PayloadKind.BEAT.value), key)
-                node.pass_time(BEAT_EVERY / len(others))
+                node.pass_time(HEARTBEAT_INTERVAL / len(others))
         return len(woken)
 
     ticks(4)
@@ -330,7 +330,7 @@ def test_in_a_quiet_mesh_a_node_wakes_only_for_its_heartbeats_and_once_an_interv
 
 def test_a_heartbeat_with_a_later_epoch_begins_that_epoch() -> None:
     node = OneCore(SECOND, detection=DetectionConfig(HB))
-    node.receive(Beat(4, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), LAST)
+    node.receive(HeartbeatMessage(4, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), LAST)
     assert node.epochs == [4]
 
 
@@ -395,11 +395,11 @@ def test_members_that_came_and_went_leave_nothing_behind() -> None:
         gone = StateUpdate(THIRD, epoch, epoch, MemberState.DEAD)
         node.receive(pack(PayloadKind.STATE_UPDATES, [gone.raw]), LAST)
         node.receive(pack(PayloadKind.SUSPECT, [THIRD, b"\x02"]), LAST)
-        node.receive(Beat(epoch, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
+        node.receive(HeartbeatMessage(epoch, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
         node.pass_time(HB / 2)
         node.deliver(changed(only(*all_but(THIRD))))
         node.receive(pack(PayloadKind.PING, []), THIRD)
-        node.receive(Beat(0, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
+        node.receive(HeartbeatMessage(0, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
         node.pass_time(HB / 2)
         sizes.append(remembered(node.core))
         node.deliver(changed(EVERYBODY))

@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.heartbeat import Beat
-from smeg.liveness.isolation import EAGER_ROUNDS, LATER_PINGS, MAX_CONTACTS, PINGS, Isolation
+from smeg.liveness.heartbeat import HeartbeatMessage
+from smeg.liveness.isolation import EAGER_PINGS, EAGER_ROUNDS, LATER_PINGS, MAX_CONTACTS, Isolation
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack
 from tests.helpers.variations import long_cases
@@ -50,8 +50,8 @@ def test_a_node_is_isolated_while_half_of_its_watched_members_are_silent() -> No
 def test_an_isolated_node_pings_64_peers_a_second_and_later_only_a_few() -> None:
     isolation = isolated()
     rounds = [isolation.take_due_pings(KEYS, Schedule(100.0 + second)) for second in range(EAGER_ROUNDS + 5)]
-    assert PINGS == 64
-    assert [len(set(keys)) for keys in rounds] == [PINGS] * EAGER_ROUNDS + [LATER_PINGS] * 5
+    assert EAGER_PINGS == 64
+    assert [len(set(keys)) for keys in rounds] == [EAGER_PINGS] * EAGER_ROUNDS + [LATER_PINGS] * 5
     assert len({key for keys in rounds for key in keys}) > 400
     assert isolation.take_due_pings(KEYS, Schedule(100.0 + EAGER_ROUNDS + 4.5)) == [], "once a second"
 
@@ -98,10 +98,10 @@ def search_for_contacts(size: int) -> tuple[int, int]:
 
 
 def test_a_small_side_becomes_connected_and_a_large_one_soon_stops_pinging() -> None:
-    assert search_for_contacts(8) == (8 * PINGS * EAGER_ROUNDS, 1)
+    assert search_for_contacts(8) == (8 * EAGER_PINGS * EAGER_ROUNDS, 1)
     pings, groups = search_for_contacts(40)
     assert groups == 1
-    assert pings < 40 * PINGS * 3
+    assert pings < 40 * EAGER_PINGS * 3
 
 
 def test_a_node_that_is_not_isolated_takes_no_contacts() -> None:
@@ -134,7 +134,9 @@ def test_a_former_member_is_no_contact() -> None:
 def receive_beats(node: OneCore, seconds: float, *senders: NodeKey) -> None:
     for _ in range(int(seconds / 0.5)):
         for sender in senders:
-            node.receive(Beat(node.core._refresh.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), sender)
+            node.receive(
+                HeartbeatMessage(node.core._refresh.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), sender
+            )
         node.pass_time(0.5)
 
 

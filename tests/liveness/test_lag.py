@@ -10,9 +10,9 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.liveness.refresh import SILENT_EPOCHS, read
+from smeg.liveness.roll_call import SILENT_EPOCHS, read
 from smeg.liveness.work_budget import BURST, Cost
 from smeg.model import timeouts
 from smeg.model.timeouts import MAX_LAG, MAX_SINGLE_DELAY, NEWCOMER_GRACE
@@ -39,7 +39,7 @@ PING, PONG = pack(PayloadKind.PING, []), pack(PayloadKind.PONG, [])
 
 
 def beat(epoch: int = 0, lag: float = 0.0, root: bytes = EMPTY_ROOT) -> bytes:
-    return Beat(epoch, root, 0, lag).pack(PayloadKind.BEAT.value)
+    return HeartbeatMessage(epoch, root, 0, lag).pack(PayloadKind.BEAT.value)
 
 
 class Peer(OneCore):
@@ -260,7 +260,7 @@ def test_only_repeated_delays_are_reported_as_a_long_lag(delays, lag) -> None:
     for delay in delays:
         peer.run(delay, delay=delay)
     peer.run(2.0)
-    assert Beat.unpack(peer.sent(PayloadKind.BEAT)[-1][1]).lag == pytest.approx(lag, abs=0.5)
+    assert HeartbeatMessage.unpack(peer.sent(PayloadKind.BEAT)[-1][1]).lag == pytest.approx(lag, abs=0.5)
 
 
 def test_heartbeats_leave_although_the_inbox_is_never_empty() -> None:
@@ -333,7 +333,7 @@ def test_a_peer_with_many_clients_announces_its_lag_before_it_leaves_out_heartbe
     peer.run(7.0)
     beats = peer.sent(PayloadKind.BEAT)
     assert {to for to, _ in beats[:60]} == set(peer.clients)
-    assert {Beat.unpack(payload).lag for _, payload in beats} == {6.0}
+    assert {HeartbeatMessage.unpack(payload).lag for _, payload in beats} == {6.0}
     assert set(Counter(to for to, _ in beats).values()) == {3}
 
 

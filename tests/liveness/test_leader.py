@@ -10,7 +10,7 @@ from smeg.liveness.core import UPDATE_EVERY
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.liveness.refresh import GRACE, SILENT_EPOCHS
+from smeg.liveness.roll_call import ANSWER_WINDOW, SILENT_EPOCHS
 from smeg.model.membership.members import Members
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
@@ -59,7 +59,7 @@ def test_a_leader_that_answers_every_challenge_stays_although_it_starts_no_epoch
 def test_the_next_leader_gets_the_full_time_when_the_former_is_reported_dead_during_its_challenge() -> None:
     node = OneCore(THIRD)
     node.receive(refresh(1, {1: EVERYBODY}))
-    node.pass_time(SILENT_EPOCHS * HB + GRACE - UPDATE_EVERY / 2)
+    node.pass_time(SILENT_EPOCHS * HB + ANSWER_WINDOW - UPDATE_EVERY / 2)
     for dead in (LAST, FIRST):
         node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(dead, 0, 2, MemberState.DEAD).raw]))
     node.pass_time(SILENT_EPOCHS * HB)
@@ -85,7 +85,7 @@ def test_a_node_that_has_just_started_prunes_a_leader_that_never_answers() -> No
     """Other members wait for the epochs of this node meanwhile."""
     node = OneCore(SECOND, detection=DetectionConfig(interval=2.0))
     node.receive(refresh(1, {1: all_but(FIRST)}), THIRD)
-    node.pass_time(SILENT_EPOCHS * 2.0 + GRACE + 0.1)
+    node.pass_time(SILENT_EPOCHS * 2.0 + ANSWER_WINDOW + 0.1)
     assert node.leader == SECOND
 
 
@@ -107,7 +107,7 @@ def test_a_new_leader_waits_a_random_part_of_the_interval() -> None:
     mesh."""
     waited = first_epochs()
     assert len(waited) > 4
-    assert all(0 <= at - SILENT_EPOCHS * HB - GRACE <= HB + 0.2 for at in waited)
+    assert all(0 <= at - SILENT_EPOCHS * HB - ANSWER_WINDOW <= HB + 0.2 for at in waited)
 
 
 def test_a_leader_that_a_partition_leaves_with_one_peer_is_given_up_there() -> None:

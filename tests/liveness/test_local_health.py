@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.local_health import MAX_GAP, MIN_DURATION, LocalHealth
 from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import HB, Bench, members, received
@@ -54,7 +54,7 @@ def pruned_by_two_that_flap() -> set[NodeKey]:
             bench.cut_off(*flapping)
             bench.run(1.0)
             for key in flapping:
-                beat = Beat(bench.cores[key]._refresh.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+                beat = HeartbeatMessage(bench.cores[key]._refresh.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
                 bench.deliver(key, received(bench.random.choice(others), beat))
             bench.run(1.0)
             bench.heal()

@@ -7,12 +7,12 @@ import pytest
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness import isolation
-from smeg.liveness import refresh as refreshing
+from smeg.liveness import roll_call as refreshing
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.heartbeat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import FEW_MONITORED
-from smeg.liveness.refresh import GRACE
+from smeg.liveness.roll_call import ANSWER_WINDOW
 from smeg.wire import PayloadKind, pack
 from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, SLOW, Bench, OneCore, members, received, refresh
@@ -33,7 +33,7 @@ def test_a_client_whose_peers_and_their_successors_die_stays_alive_and_learns_of
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     # With only 8 pings, as in a mesh of a thousand, random members are rarely the ones that the client looks for.
-    monkeypatch.setattr(isolation, "PINGS", 8)
+    monkeypatch.setattr(isolation, "EAGER_PINGS", 8)
     bench = Bench(KNOWN, FAST, loss=0.05)
     bench.run(11.0)
     dead = upstream(KNOWN.rings.clients[0], 3)
@@ -75,9 +75,9 @@ def lost(client: OneCore) -> OneCore:
     own = client.core._recipients.observers
     for _ in range(20):
         for peer in own:
-            client.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), peer)
+            client.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), peer)
         client.pass_time(0.5)
-    client.pass_time(1.9 + BEAT_EVERY / 2)
+    client.pass_time(1.9 + HEARTBEAT_INTERVAL / 2)
     client.emitted.clear()
     return client
 
@@ -92,19 +92,19 @@ def test_a_client_sends_heartbeats_to_a_few_contacts_while_its_own_peers_are_sil
     others = [key for key in PEERS if key not in own]
     for key in others:
         client.receive(pack(PayloadKind.PONG, []), key)
-    client.pass_time(1.1 * BEAT_EVERY)
+    client.pass_time(1.1 * HEARTBEAT_INTERVAL)
     client.emitted.clear()
-    client.pass_time(1.1 * BEAT_EVERY)
+    client.pass_time(1.1 * HEARTBEAT_INTERVAL)
     assert len(others) >= 4
     assert heartbeat_receivers(client) == {*own, *others[:4]}
     for _ in range(2):
         for key in own:
-            client.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
-        client.pass_time(1.1 * BEAT_EVERY)
+            client.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
+        client.pass_time(1.1 * HEARTBEAT_INTERVAL)
     client.emitted.clear()
     for key in own:
-        client.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
-    client.pass_time(1.1 * BEAT_EVERY)
+        client.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
+    client.pass_time(1.1 * HEARTBEAT_INTERVAL)
     assert heartbeat_receivers(client) == own
 
 
@@ -127,7 +127,7 @@ def test_a_client_that_hears_nobody_challenges_the_leader_before_it_prunes_it() 
     client.pass_time(3.2 * FAST.interval)
     assert client.epochs[-1] == 2, "it starts an epoch, which a live leader answers"
     assert client.leader == PEERS[0]
-    client.pass_time(2 * GRACE)
+    client.pass_time(2 * ANSWER_WINDOW)
     assert client.leader != PEERS[0]
 
 
@@ -159,7 +159,7 @@ def test_a_client_among_the_contacts_gets_all_answers_once() -> None:
     node = OneCore(peer, KNOWN, detection=FAST)
     for _ in range(20):
         for key in others:
-            node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
+            node.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
         node.pass_time(0.5)
     node.pass_time(2.5)
     node.receive(pack(PayloadKind.PING, []), client)
@@ -202,8 +202,10 @@ def test_a_lost_client_learns_the_epoch_although_it_knows_all_deaths() -> None:
     node = OneCore(peer, detection=FAST)
     node.receive(refresh(7, {7: PEERS}), next(key for key in PEERS if key != peer))
     node.emitted.clear()
-    node.receive(Beat(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), CLIENT)
-    assert [(to, Beat.unpack(payload).epoch) for to, payload in node.sent(PayloadKind.BEAT)] == [(CLIENT, 7)]
+    node.receive(HeartbeatMessage(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), CLIENT)
+    assert [(to, HeartbeatMessage.unpack(payload).epoch) for to, payload in node.sent(PayloadKind.BEAT)] == [
+        (CLIENT, 7)
+    ]
 
 
 def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
@@ -214,7 +216,7 @@ def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
     node.receive(pack(PayloadKind.STATE_UPDATES, [claim]), next(key for key in PEERS if key not in (peer, gone)))
     node.pass_time(0.3)
     node.emitted.clear()
-    beat = Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+    beat = HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
     for _ in range(3):
         node.receive(beat, CLIENT)
     assert [to for to, _ in node.sent(PayloadKind.STATE_UPDATES)] == [CLIENT]
@@ -223,7 +225,7 @@ def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
     assert [to for to, _ in node.sent(PayloadKind.STATE_UPDATES)].count(CLIENT) == 2
     node.emitted.clear()
     node.pass_time(0.7)
-    node.receive(Beat(0, bytes(8), node.core._states.digest, 0.0).pack(PayloadKind.BEAT.value), CLIENT)
+    node.receive(HeartbeatMessage(0, bytes(8), node.core._states.digest, 0.0).pack(PayloadKind.BEAT.value), CLIENT)
     assert node.sent(PayloadKind.STATE_UPDATES) == [], "it knows"
 
 
@@ -263,10 +265,10 @@ def test_one_contact_that_still_answers_keeps_a_lost_client_from_pruning_the_lea
         if not client.epochs:
             client.pass_time(0.1)
     (challenge,) = client.epochs
-    client.pass_time(0.8 * GRACE)
+    client.pass_time(0.8 * ANSWER_WINDOW)
     if (contacts[living], refresh(challenge, {}, KNOWN)) in client.sent(PayloadKind.REFRESH):
         client.receive(refresh(challenge, {challenge: KNOWN}, KNOWN), contacts[living])
-    client.pass_time(GRACE)
+    client.pass_time(ANSWER_WINDOW)
     assert leader not in client.pruned
 
 
@@ -277,7 +279,7 @@ def test_a_client_that_has_lost_both_of_its_crowded_peers_gets_time_to_notice_th
     dead = known.rings.upstream(client, frozenset())
     own, other = (key for key in known.rings.peers if key not in dead)
     node = OneCore(own, known, DetectionConfig(interval=1000.0))
-    beat = Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+    beat = HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
 
     def is_pinged_within(seconds: int) -> bool:
         for _ in range(seconds):

@@ -9,7 +9,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import Probes
 from smeg.model.timeouts import NEWCOMER_GRACE
@@ -18,7 +18,7 @@ from tests.liveness.liveness_bench import OneCore, members
 
 CLIENTS = 250
 RARE_EPOCHS = DetectionConfig(interval=1000.0)
-BEAT = Beat(0, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value)
+BEAT = HeartbeatMessage(0, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value)
 
 
 def peer_with_clients() -> tuple[OneCore, list[NodeKey]]:

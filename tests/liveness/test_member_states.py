@@ -11,9 +11,9 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.core import UPDATE_EVERY
 from smeg.liveness.dissemination import PARTITION_THRESHOLD, RECENT_FOR
-from smeg.liveness.heartbeat import BEAT_EVERY
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL
 from smeg.liveness.member_states import (
-    FIRST_INCARNATION,
+    MAX_FIRST_INCARNATION,
     MAX_INCARNATION,
     MAX_STEP,
     RECENT_FAILURE,
@@ -22,7 +22,7 @@ from smeg.liveness.member_states import (
     StateUpdate,
     read_update,
 )
-from smeg.liveness.refresh import KEPT_EPOCHS
+from smeg.liveness.roll_call import KEPT_EPOCHS
 from smeg.model.membership.rings import Rings
 from smeg.model.timeouts import REPAIR_AFTER
 from smeg.wire import PayloadKind, pack, unpack
@@ -300,13 +300,13 @@ def test_a_refutation_from_before_an_observers_start_revives_nobody(seconds_afte
 
 def test_nobody_can_use_up_the_incarnations() -> None:
     states = MemberStates(GRACE)
-    assert not states.merge(StateUpdate(ONE, FIRST_INCARNATION + 1, 0, MemberState.DEAD), 0.0, outdated=False)
+    assert not states.merge(StateUpdate(ONE, MAX_FIRST_INCARNATION + 1, 0, MemberState.DEAD), 0.0, outdated=False)
     states.merge(StateUpdate(ONE, 7, 0, MemberState.ALIVE), 0.0, outdated=False)
     assert not states.merge(StateUpdate(ONE, 7 + MAX_STEP + 1, 0, MemberState.DEAD), 0.0, outdated=False)
     assert MAX_INCARNATION // MAX_STEP > 10**12, "so many messages it would take"
 
 
-@pytest.mark.parametrize("incarnation", [MAX_STEP + 1, FIRST_INCARNATION, MAX_INCARNATION, 2**64 - 1])
+@pytest.mark.parametrize("incarnation", [MAX_STEP + 1, MAX_FIRST_INCARNATION, MAX_INCARNATION, 2**64 - 1])
 def test_an_update_with_any_incarnation_breaks_nothing_and_hides_no_death(incarnation: int) -> None:
     node = OneCore(SECOND)
     node.receive(refresh(9, {9: all_but(LAST)}))
@@ -404,4 +404,4 @@ def seconds_until_both_know() -> float:
 
 
 def test_an_observer_that_missed_the_flood_learns_of_the_death_by_the_digest() -> None:
-    assert seconds_until_both_know() < REPAIR_AFTER + 2 * BEAT_EVERY
+    assert seconds_until_both_know() < REPAIR_AFTER + 2 * HEARTBEAT_INTERVAL

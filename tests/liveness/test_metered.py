@@ -12,7 +12,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import VERSION, Since
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.heartbeat import METERED_EVERY
+from smeg.liveness.heartbeat import METERED_INTERVAL
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.model.membership.members import Members
 from smeg.model.membership.role_reasons import METERED
@@ -65,7 +65,7 @@ def test_a_metered_client_hears_of_deaths_at_once_and_of_those_that_are_over() -
     assert bench.run(10.0, lambda: bench.agree(victim))
     bench.run(40.0)
     bench.start(victim)
-    assert bench.run(2 * METERED_EVERY, bench.agree)
+    assert bench.run(2 * METERED_INTERVAL, bench.agree)
 
 
 @pytest.mark.slow
@@ -89,8 +89,8 @@ def test_a_metered_client_that_died_is_missed_later() -> None:
     bench = Bench(with_metered(metered), FAST)
     bench.run(40.0)
     bench.kill(metered)
-    assert not bench.run(METERED_TIMEOUT - 2 * METERED_EVERY, lambda: bench.agree(metered))
-    assert bench.run(4 * METERED_EVERY, lambda: bench.agree(metered))
+    assert not bench.run(METERED_TIMEOUT - 2 * METERED_INTERVAL, lambda: bench.agree(metered))
+    assert bench.run(4 * METERED_INTERVAL, lambda: bench.agree(metered))
 
 
 @pytest.mark.slow
@@ -98,7 +98,7 @@ def test_a_metered_laptop_that_slept_is_back_soon() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)
     bench.run(40.0)
-    asleep = METERED_TIMEOUT + 4 * METERED_EVERY
+    asleep = METERED_TIMEOUT + 4 * METERED_INTERVAL
     bench.stop(metered, asleep)
     bench.run(asleep)
     assert bench.run(30.0, bench.agree)

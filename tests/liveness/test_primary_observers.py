@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 
-from smeg.liveness.heartbeat import BEAT_EVERY
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL
 from smeg.liveness.heartbeat_schedule import TO_ALL_EVERY, TO_ALL_FOR
 from smeg.liveness.monitored_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, MonitoredMember
 from smeg.model.membership.members import Members
@@ -24,7 +24,7 @@ KNOWN = members(16)
 def beats_of_each(bench: Bench, seconds: float) -> float:
     before = bench.sent[PayloadKind.BEAT.value]
     bench.run(seconds)
-    return (bench.sent[PayloadKind.BEAT.value] - before) / len(bench.living) / (seconds / BEAT_EVERY)
+    return (bench.sent[PayloadKind.BEAT.value] - before) / len(bench.living) / (seconds / HEARTBEAT_INTERVAL)
 
 
 def quiet(seed: int = 1, loss: float = 0.0, known: Members = KNOWN) -> Bench:

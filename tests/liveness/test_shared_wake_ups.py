@@ -10,7 +10,7 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.heartbeat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.heartbeat_schedule import EARLY_SECONDS
 from smeg.liveness.monitored_member import FIRST_PING_AHEAD, STAGGER
 from smeg.wire import PayloadKind
@@ -44,7 +44,7 @@ def test_a_peer_moves_to_the_beat_of_the_epoch_so_slowly_that_no_observer_pings_
     began = node.now
     times = max(beat_times(node, 16).values(), key=len)
     gaps = [later - earlier for earlier, later in pairwise(times)]
-    assert max(abs(gap - BEAT_EVERY) for gap in gaps) < FIRST_PING_AHEAD / 2
+    assert max(abs(gap - HEARTBEAT_INTERVAL) for gap in gaps) < FIRST_PING_AHEAD / 2
     assert -EARLY_SECONDS <= remainder(times[-1] - began, STAGGER) <= STEP
 
 
@@ -55,21 +55,21 @@ def test_a_client_sends_after_its_peers_and_before_it_would_ping_them(seed: int)
     for _ in range(15):
         heard_at = node.now
         for peer in EVERYBODY.rings.observers(CLIENT):
-            node.receive(Beat(1, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value), peer)
-        times = beat_times(node, BEAT_EVERY)
+            node.receive(HeartbeatMessage(1, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value), peer)
+        times = beat_times(node, HEARTBEAT_INTERVAL)
     assert EARLY_SECONDS < max(map(max, times.values())) - heard_at < FIRST_PING_AHEAD - EARLY_SECONDS
 
 
 def test_a_client_that_hears_no_peer_keeps_its_own_phase() -> None:
     times = max(beat_times(in_an_epoch(CLIENT, 1), 8).values(), key=len)
-    assert times[-1] - times[-6] == pytest.approx(5 * BEAT_EVERY, abs=2 * STEP)
+    assert times[-1] - times[-6] == pytest.approx(5 * HEARTBEAT_INTERVAL, abs=2 * STEP)
 
 
 def test_a_heartbeat_that_is_nearly_due_goes_out_when_another_arrives_and_not_again() -> None:
     node = in_an_epoch(SECOND, 1)
-    node.pass_time(16 * BEAT_EVERY - EARLY_SECONDS + 1e-6)
+    node.pass_time(16 * HEARTBEAT_INTERVAL - EARLY_SECONDS + 1e-6)
     node.emitted.clear()
-    node.receive(Beat(1, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value), FIRST)
+    node.receive(HeartbeatMessage(1, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value), FIRST)
     sent = node.sent(PayloadKind.BEAT)
     assert sent
     node.pass_time(STAGGER / 2)

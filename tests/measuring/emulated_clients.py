@@ -35,7 +35,7 @@ from smeg.documents.keys import NodeKey, Secret, x25519_public
 from smeg.edges.gossip.descriptors import own_address
 from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
 from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
-from smeg.liveness.heartbeat import Beat
+from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.membership.clocks import time_payload
 from smeg.membership.range_digest import EMPTY
@@ -228,7 +228,7 @@ class EmulatedClients:
     def _receive_liveness(self, client: _Client, payload: bytes) -> None:
         match payload[:1]:
             case PayloadKind.BEAT:
-                self._receive_beat(client, Beat.unpack(payload))
+                self._receive_beat(client, HeartbeatMessage.unpack(payload))
                 for offer in self._datagrams.offer(client.number, self._now):
                     self._send(client, offer)
             case PayloadKind.PONG:
@@ -244,17 +244,17 @@ class EmulatedClients:
 
     def _read_datagrams(self) -> None:
         for number, beat, acknowledgement in self._datagrams.receive():
-            self._receive_beat(self._clients[number], Beat.unpack(beat))
+            self._receive_beat(self._clients[number], HeartbeatMessage.unpack(beat))
             if acknowledgement is not None:
                 self._send(self._clients[number], acknowledgement)
 
-    def _receive_beat(self, client: _Client, beat: Beat) -> None:
+    def _receive_beat(self, client: _Client, beat: HeartbeatMessage) -> None:
         client.timeout = min(LONGEST_TIMEOUT, max(SHORTEST_TIMEOUT, STALL_FACTOR * beat.lag))
         self._heard(client)
         self._enter(client, beat.epoch)
         self._compare_digests(client, beat)
 
-    def _compare_digests(self, client: _Client, beat: Beat) -> None:
+    def _compare_digests(self, client: _Client, beat: HeartbeatMessage) -> None:
         if (beat.root, beat.states) == (client.root, client.states):
             client.repair_at = inf
         elif client.repair_at == inf:
@@ -291,7 +291,7 @@ class EmulatedClients:
     def _send_beat(self, client: _Client) -> None:
         if client.is_silent or client.introduction is not None:
             return
-        beat = Beat(client.epoch, client.root, client.states, 0.0).pack(_BEAT)
+        beat = HeartbeatMessage(client.epoch, client.root, client.states, 0.0).pack(_BEAT)
         if not self._datagrams.send(client.number, beat):
             self._send(client, beat)
 

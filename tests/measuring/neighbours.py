@@ -31,11 +31,11 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.tokens import Contact
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.gossip.zmq_sockets import Limits
-from smeg.liveness.heartbeat import BEAT_BYTES, BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import BEAT_BYTES, HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.monitored_member import PRIMARY_OBSERVERS
-from smeg.liveness.refresh import read
+from smeg.liveness.roll_call import read
 from smeg.messages import Channel
 from smeg.model.membership.members import Ranks
 from smeg.model.membership.rings import Rings
@@ -103,7 +103,7 @@ class Neighbours:
         self._ready = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._random = random.Random(1)
-        self._beats: dict[NodeKey, Beat] = {}
+        self._beats: dict[NodeKey, HeartbeatMessage] = {}
         """The last heartbeat of each daemon. Its neighbours send the same one to it, but with a stall of 0."""
         self._epoch = 0
         self._daemon_keys = {daemon.curve: key for key, daemon in daemons.items()}
@@ -162,7 +162,7 @@ class Neighbours:
             poller.register(transport.descriptor(), select.POLLIN)
         now = time.monotonic()
         for key in self._transports:
-            self._after(self._random.random() * BEAT_EVERY, partial(self._beat, key))
+            self._after(self._random.random() * HEARTBEAT_INTERVAL, partial(self._beat, key))
             self._after(self._random.random() * REPAIR_EVERY, partial(self._repair, key))
         self._after(INTERVAL, partial(self._enter_epoch, 1))
         self._dial()
@@ -189,7 +189,7 @@ class Neighbours:
             if sender is None or inbound.channel != Channel.HEARTBEAT.value:
                 continue
             if inbound.payload[:1] == PayloadKind.BEAT.value and len(inbound.payload) == BEAT_BYTES:
-                self._beats[sender] = Beat.unpack(inbound.payload)
+                self._beats[sender] = HeartbeatMessage.unpack(inbound.payload)
             elif inbound.payload[:1] == PayloadKind.PING.value:
                 self._send(own, sender, Channel.HEARTBEAT, pack(PayloadKind.PONG, []))
             elif inbound.payload[:1] == PayloadKind.REFRESH.value:
@@ -209,7 +209,7 @@ class Neighbours:
                     transport.redial(daemon.curve, daemon.endpoints, None, time.monotonic())
 
     def _beat(self, own: NodeKey) -> None:
-        self._after(BEAT_EVERY, partial(self._beat, own))
+        self._after(HEARTBEAT_INTERVAL, partial(self._beat, own))
         for daemon in (*self._rings.observers(own)[:PRIMARY_OBSERVERS], *self._rings.clients_of(own)):
             if daemon in self._beats:
                 beat = replace(self._beats[daemon], lag=0.0)

@@ -14,7 +14,7 @@ from math import inf
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.liveness.member_states import MemberStates, StateUpdate, read_update
-from smeg.liveness.refresh import Refresh, read
+from smeg.liveness.roll_call import RollCall, read
 from smeg.membership.document_store import DocumentStore
 from smeg.wire import unpack
 
@@ -29,7 +29,7 @@ class SharedKnowledge:
         self._peer = peer
         self.store = DocumentStore(mesh, Verifier())
         self.states = MemberStates(restart_grace=inf)
-        self.refresh = Refresh(peer, EPOCH_SECONDS)
+        self.refresh = RollCall(peer, EPOCH_SECONDS)
         self.root = b""
         """The digest of the documents."""
         self._answers: bytes | None = None
@@ -64,7 +64,7 @@ class SharedKnowledge:
             self._answers = None
             for key in self.refresh.keys(bits & self.refresh.ranks.bits(self.states.offline)):
                 self.states.apply_answer(key, answered)
-        reader = Refresh(self._peer, EPOCH_SECONDS)
+        reader = RollCall(self._peer, EPOCH_SECONDS)
         reader.set_members(self.refresh.ranks, self.refresh.ranks)
         reader.enter(epoch, 0.0)
         listed = (key for _, bits in reader.merge(tag, answers) for key in reader.keys(bits))

@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey, Secret, from_wireguard_text, wireguard_
 from smeg.documents.records import Route
 from smeg.edges.disk.mesh_description import encode, parse
 from smeg.errors import LocalError
-from smeg.interface.wg_quick import static_client
+from smeg.interface.wg_quick import single_peer_config
 from smeg.local.authority import create_mesh
 from smeg.model.devices.device_list import (
     LABEL,
@@ -258,7 +258,7 @@ def test_a_code_holds_the_whole_file() -> None:
     plan = {"mesh": {"name": "m" * 63}, "mtu": 1420, "public_key": wireguard_text(b"\2" * 32), "routes": ["fd00::/64"]}
     peer = {"name": "n" * 63, "address": "fd00::1", "prefix": "fd00::/64", "endpoints": ["[2001:db8::1]:51820"]}
     key = Secret(b"\3" * 32)
-    text = static_client(peer, plan, wireguard_text(key.reveal()))
+    text = single_peer_config(peer, plan, wireguard_text(key.reveal()))
     assert wireguard_text(x25519_public(key)) not in text
     code = segno.make(text, error="l", micro=False)
     out = io.StringIO()

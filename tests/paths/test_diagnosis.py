@@ -37,12 +37,12 @@ def test_a_cause_is_named_only_with_its_evidence(own, report):
     assert (cause is Cause.ANSWERED) == own.was_answered
     if cause in (Cause.PORT_CLOSED, Cause.NOT_ARRIVING):
         assert (own.was_sent, own.is_relayed, report.has_arrived) == (True, False, False)
-        assert (cause is Cause.PORT_CLOSED) == own.blames_port
+        assert (cause is Cause.PORT_CLOSED) == own.udp_works_elsewhere
     if cause in (Cause.CLOCK_BEHIND, Cause.REFUSED):
-        assert (report.has_arrived, report.knows_key, report.has_counted) == (True, True, False)
+        assert (report.has_arrived, report.knows_key, report.has_accepted) == (True, True, False)
         assert (cause is Cause.CLOCK_BEHIND) == (report.wall - own.wall > CLOCK_TOLERANCE)
     if cause is Cause.ANSWERS_LOST:
-        assert report.has_counted
+        assert report.has_accepted
     if cause is Cause.UNKNOWN_KEY:
         assert not report.knows_key
 
@@ -63,7 +63,7 @@ class OtherEnd:
 
     def question(self, now, asker=ASKER, index=INDEX):
         watching = self.answering.begin(asker, steps.Announcement(index, KEY), self._stats(100), now)
-        return steps.Question(index, watching.challenge, asks_for_reset=True)
+        return steps.ReportRequest(index, watching.challenge, asks_for_reset=True)
 
     def report(self, question, now, received=100, asker=ASKER):
         return self.answering.finish(asker, question, self._stats(received), {INDEX}, now)

@@ -7,7 +7,7 @@ import shlex
 import sys
 
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation, is_response_to
 
 PORT = 51820
 OWN, KNOCKING, STRANGE = (Secret(bytes([number]) * 32) for number in (1, 2, 3))
@@ -29,7 +29,7 @@ def main() -> None:
             one.settimeout(patience)
             one.sendto(initiation(secret, x25519_public(OWN), time.time(), entropy), ("127.0.0.1", PORT))
             try:
-                print(answered(one.recv(200), entropy))
+                print(is_response_to(one.recv(200), entropy))
             except TimeoutError:
                 print(None)
 
@@ -49,9 +49,9 @@ def test_an_interface_answers_only_the_expected_key() -> None:
 def test_only_an_answer_to_this_packet_is_one() -> None:
     entropy = bytes(range(ENTROPY_BYTES))
     cookie = (bytes([3, 0, 0, 0]) + entropy[-4:]).ljust(64, b"\0")
-    assert answered(cookie, entropy)
-    assert not answered(cookie, bytes(ENTROPY_BYTES))
-    assert not answered(b"", entropy)
+    assert is_response_to(cookie, entropy)
+    assert not is_response_to(cookie, bytes(ENTROPY_BYTES))
+    assert not is_response_to(b"", entropy)
 
 
 if __name__ == "__main__":

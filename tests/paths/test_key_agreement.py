@@ -14,14 +14,14 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.paths.agreements.key_agreement import Ends, accept, complete, fingerprint, offer
+from smeg.paths.agreements.key_agreement import Parties, accept, complete, fingerprint, offer
 from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.agreements.ml_kem import INSTALLED
 from smeg.replacing import replace
 from tests.paths.key_exchange_bench import Couple
 
 ONE, TWO = (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32)
-ENDS = Ends("home", ONE, TWO)
+ENDS = Parties("home", ONE, TWO)
 
 
 def test_both_get_one_key_and_each_exchange_another() -> None:
@@ -54,7 +54,7 @@ def test_a_public_key_with_impossible_coefficients_is_refused() -> None:
         replace(ENDS, responder=(NodeKey(b"3" * 32), TWO[1])),
     ],
 )
-def test_ends_that_disagree_about_identities_get_different_keys(believed: Ends) -> None:
+def test_ends_that_disagree_about_identities_get_different_keys(believed: Parties) -> None:
     kept, public = offer(Random(1).randbytes, INSTALLED)
     ciphertext, key = accept(public, ENDS, INSTALLED)
     assert complete(kept, ciphertext, believed, INSTALLED) != key
@@ -80,7 +80,7 @@ def test_invalid_public_keys_and_ciphertexts_are_refused(data: bytes) -> None:
 
 
 @given(
-    st.sampled_from([Step.TAKE, Step.HAS, Step.ASK]),
+    st.sampled_from([Step.SWITCH, Step.CONFIRM, Step.RESYNC]),
     st.binary(min_size=16, max_size=16),
     st.integers(0, 2**64 - 1),
     st.sampled_from([None, m.NoKeyReason.OFF, m.NoKeyReason.UNSUPPORTED]),

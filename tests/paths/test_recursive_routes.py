@@ -11,7 +11,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.tunnels.interface import Table
-from smeg.paths.recursive_routes import ipv6_numbers, outside_overlay, table_for
+from smeg.paths.recursive_routes import outside_overlay, sorted_ipv6_ints, table_for
 
 prefixes = st.builds(
     lambda bits, length: IPv6Network((bits, length), strict=False), st.integers(0, 2**128 - 1), st.integers(0, 128)
@@ -31,7 +31,7 @@ def test_no_route_of_the_main_table_holds_an_address_that_packets_are_sent_to(
 ) -> None:
     low, high = int(prefix.network_address), int(prefix.broadcast_address)
     found += [IPv6Address(each) for each in data.draw(st.lists(st.integers(low, high), max_size=2))]
-    table = table_for(Route(prefix, SOMEBODY, True), ipv6_numbers(Endpoint(str(address), 1) for address in found))
+    table = table_for(Route(prefix, SOMEBODY, True), sorted_ipv6_ints(Endpoint(str(address), 1) for address in found))
     assert table in (Table.MAIN, Table.UNMARKED)
     if any(address in prefix for address in found):
         assert table is Table.UNMARKED
@@ -46,7 +46,7 @@ def test_an_overlay_stands_among_the_hosts_routes_and_what_is_behind_a_member_co
 
 
 def test_names_and_ipv4_addresses_are_in_no_prefix() -> None:
-    assert ipv6_numbers([Endpoint("192.0.2.1", 1), Endpoint("host.example", 1), Endpoint("2001:db8::1", 1)]) == [
+    assert sorted_ipv6_ints([Endpoint("192.0.2.1", 1), Endpoint("host.example", 1), Endpoint("2001:db8::1", 1)]) == [
         int(IPv6Address("2001:db8::1"))
     ]
 

@@ -7,7 +7,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.paths.evidence.endpoint_search import AFTER_RETURN
+from smeg.paths.evidence.endpoint_search import RETURN_GRACE
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
 
 OWN, REBOOTING = KEYS[:2]
@@ -25,7 +25,7 @@ def after_a_reboot(peers: int) -> Cores:
     cores.send(OWN, m.TunnelsPolled(MESH.id, {REBOOTING: m.Silence(0.0, ())}, udp_blocked=peers == 2))
     cores.run(20)
     report_down(cores)
-    cores.run(AFTER_RETURN - 0.1)
+    cores.run(RETURN_GRACE - 0.1)
     assert cores.messages == 0
     return cores
 

@@ -17,8 +17,8 @@ from smeg.edges.gossip.wireguard_over_tcp import RESPONDER_IDLE_TIMEOUT
 from smeg.interface.handshakes import HIGHER_KEY_WAIT
 from smeg.model.tunnels.interface import PeerStats, Quality
 from smeg.model.tunnels.path_state import LOCALHOST, Agreement
-from smeg.paths.evidence.endpoint_search import AFTER_RETURN
-from smeg.paths.evidence.path_mtu import SMALL
+from smeg.paths.evidence.endpoint_search import RETURN_GRACE
+from smeg.paths.evidence.path_mtu import SMALL_PROBE
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
 
@@ -163,7 +163,7 @@ def test_an_end_that_has_just_agreed_to_tcp_does_not_ask_for_it_itself(keys: lis
     first, second = keys
     mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
     for own, other in ((first, second), (second, first)):
-        mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL)}))
+        mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL_PROBE)}))
         mesh.run(3 * DELAY)
     assert (mesh.reports[first].by_tcp, mesh.reports[second].by_tcp) == ({second}, set())
 
@@ -171,7 +171,7 @@ def test_an_end_that_has_just_agreed_to_tcp_does_not_ask_for_it_itself(keys: lis
 def test_the_end_that_has_agreed_serves_tcp_until_its_socket_is_closed() -> None:
     nas, server = KEYS[:2]
     mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
-    mesh.send(nas, m.PathsMeasured(MESH.id, {server: Quality(0.001, 0.0, SMALL)}))
+    mesh.send(nas, m.PathsMeasured(MESH.id, {server: Quality(0.001, 0.0, SMALL_PROBE)}))
     mesh.run(3 * DELAY)
     mesh.send(server, m.TcpTunnels(MESH.id, {}, {nas: PORT}))
     mesh.run(60.0)
@@ -192,7 +192,7 @@ def test_tcp_is_begun_by_the_end_that_can_find_out_when_large_packets_get_throug
     mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
     mesh.send_all(members_with(OwnRecord("nas", diallable=False)))
     for own, other in ((server, nas), (nas, server)):
-        mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL)}))
+        mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL_PROBE)}))
         mesh.run(3 * DELAY)
     assert (mesh.reports[server].by_tcp, mesh.reports[nas].by_tcp) == (set(), {server})
 
@@ -220,7 +220,7 @@ def test_at_a_new_address_udp_gets_a_moment_and_then_tcp_is_asked_for_whatever_f
     assert not mesh.reports[own].by_tcp
     for message in news:
         mesh.send(own, message)
-    mesh.run(AFTER_RETURN - DELAY)
+    mesh.run(RETURN_GRACE - DELAY)
     assert not mesh.reports[own].by_tcp
     mesh.run(4 * DELAY)
     assert mesh.reports[own].by_tcp == {other}

@@ -16,9 +16,9 @@ from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.evidence.udp_tests import (
     ANSWER_TIMEOUT,
     FIRST_RETRY,
-    FOLLOW_UPS,
+    KEEPALIVE_DELAYS,
     MEMBERS_TESTED,
-    NEW_FOR,
+    NEW_INTERFACE_SECONDS,
     RETRY_INTERVAL,
     STABLE_AFTER,
     TEST_ALL_ENDPOINTS_AFTER,
@@ -45,7 +45,7 @@ def response(packet: bytes) -> bytes:
 
 
 @QUICK
-@given(TIMES, st.floats(0.0, NEW_FOR / 2), st.lists(st.floats(0.0, NEW_FOR / 3)))
+@given(TIMES, st.floats(0.0, NEW_INTERFACE_SECONDS / 2), st.lists(st.floats(0.0, NEW_INTERFACE_SECONDS / 3)))
 def test_udp_is_blocked_soon_after_a_new_nodes_first_attempt(opened: float, first: float, more: list[float]) -> None:
     node = Node()
     node.udp.opened(opened)
@@ -59,7 +59,7 @@ def test_udp_is_blocked_soon_after_a_new_nodes_first_attempt(opened: float, firs
 
 
 @QUICK
-@given(st.floats(0.0, 0.9 * NEW_FOR), TIMES)
+@given(st.floats(0.0, 0.9 * NEW_INTERFACE_SECONDS), TIMES)
 def test_one_answer_shows_that_udp_works_on_a_new_node(answered: float, later: float) -> None:
     node = Node()
     node.udp.opened(0.0)
@@ -71,7 +71,7 @@ def test_one_answer_shows_that_udp_works_on_a_new_node(answered: float, later: f
 
 
 @QUICK
-@given(st.floats(NEW_FOR, 1000.0), TIMES)
+@given(st.floats(NEW_INTERFACE_SECONDS, 1000.0), TIMES)
 def test_udp_is_not_blocked_because_a_new_member_is_slow(came: float, later: float) -> None:
     node = Node()
     node.udp.opened(0.0)
@@ -215,9 +215,9 @@ def after_a_test(by_tcp: bool) -> Node:
 
 def test_a_member_that_was_asked_gets_several_packets() -> None:
     node = after_a_test(by_tcp=False)
-    assert node.udp.next_poll() == FOLLOW_UPS[0]
+    assert node.udp.next_poll() == KEEPALIVE_DELAYS[0]
     polls = [number / 100 for number in range(200)]
-    assert [now for now in polls if follow_up(node, now, LISTENS, LISTENS)] == list(FOLLOW_UPS)
+    assert [now for now in polls if follow_up(node, now, LISTENS, LISTENS)] == list(KEEPALIVE_DELAYS)
 
 
 def test_keepalives_go_to_its_wireguard_even_if_it_sends_test_packets_too() -> None:
@@ -228,7 +228,7 @@ def test_keepalives_go_to_its_wireguard_even_if_it_sends_test_packets_too() -> N
         (True, SOCKET, TEST_PORT, SOCKET),
         (False, None, ELSEWHERE, ELSEWHERE),
     ):
-        assert follow_up(after_a_test(by_tcp), FOLLOW_UPS[0], planned, used) == expected
+        assert follow_up(after_a_test(by_tcp), KEEPALIVE_DELAYS[0], planned, used) == expected
 
 
 @QUICK

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation, is_response_to
 from smeg.relaying.table import (
     COOKIE,
     CROSSING_WINDOW,
@@ -52,10 +52,10 @@ from tests.relaying.packets import (
 
 def test_a_handshake_and_the_data_after_it_reach_the_other_end() -> None:
     table = connected(relay())
-    assert answered(answer(TWO, ONE), bytes(32) + octets(ONE)), "an answer as WireGuard gives it"
+    assert is_response_to(answer(TWO, ONE), bytes(32) + octets(ONE)), "an answer as WireGuard gives it"
     assert table.route(data(TWO), A, 1.0) == B
     assert table.route(data(ONE), B, 1.0) == A
-    assert table.session_numbers() == {ONE, TWO}
+    assert table.receiver_indexes() == {ONE, TWO}
 
 
 def test_the_cookies_of_busy_hosts_reach_the_sender_of_either_packet() -> None:
@@ -85,7 +85,7 @@ PACKETS = st.one_of(
 def test_packets_of_no_session_get_no_further(packet: bytes, source: Endpoint) -> None:
     table = connected(relay())
     assert table.route(packet, source, 1.0) is None
-    assert table.session_numbers() == {ONE, TWO}
+    assert table.receiver_indexes() == {ONE, TWO}
 
 
 def test_strangers_reach_nobody_and_nobody_reaches_them() -> None:
@@ -171,13 +171,13 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
         table.expire(0.5)
 
     end(KEYS[BOB], KEYS[ALICE])
-    assert table.session_numbers() == {2, 12, 3, 13}
+    assert table.receiver_indexes() == {2, 12, 3, 13}
     assert [table.route(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
     assert [table.route(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
     end(KEYS[ALICE], KEYS[SECOND])
-    assert table.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
+    assert table.receiver_indexes() == {2, 12, 3, 13}, "Carol's session only passes that relay"
     end(KEYS[ALICE], KEYS[CAROL])
-    assert table.session_numbers() == set()
+    assert table.receiver_indexes() == set()
 
 
 def test_sessions_and_initiations_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
@@ -186,7 +186,7 @@ def test_sessions_and_initiations_are_forgotten_when_wireguard_does_not_use_them
     table.route(initiate(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
     assert table.route(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) is None
     table.route(initiate(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
-    assert table.session_numbers() == set()
+    assert table.receiver_indexes() == set()
 
 
 def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg.documents.endpoints import Endpoint
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_UNKNOWN_SOURCE, REFRESH_PAUSE_FACTOR
+from smeg.relaying.shared_port import OFFLOAD_PAUSE_FACTOR, REFRESH_FOR_UNKNOWN_SOURCE, REFRESH_PAUSE_FACTOR
 from smeg.relaying.table import (
     MOVE_GRACE,
     OFFLOAD_PACKETS,
@@ -116,7 +116,7 @@ def test_a_slow_change_of_the_kernel_is_followed_by_a_pause_in_which_packets_go_
     transfer = [(A, data(TWO).ljust(1452))] * TRANSFER_PACKETS
     assert bench.passed(2.0, *transfer) == [B] * TRANSFER_PACKETS
     assert bench.port.flows == flows
-    bench.passed(0.5 + 0.5 * PAUSE_FACTOR)
+    bench.passed(0.5 + 0.5 * OFFLOAD_PAUSE_FACTOR)
     assert Flow(A, TWO, B, 1452) in bench.port.flows
 
 

@@ -21,7 +21,7 @@ from scenarios.simulated.simulated_host import SimulatedHost
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
-from smeg.liveness.refresh import _HEAD, Refresh, _unpack_ranks
+from smeg.liveness.roll_call import _HEAD, RollCall, _unpack_ranks
 from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.paths.view import View
 from smeg.routing.path_vector import CandidateRoute, PathVector
@@ -96,9 +96,9 @@ def test_a_client_that_does_not_wake_its_tunnels_is_found(monkeypatch: pytest.Mo
 @pytest.mark.long
 def test_a_merge_that_is_not_commutative_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, the set of answers that arrives last replaces the earlier one, instead of being merged with it."""
-    right = Refresh.merge
+    right = RollCall.merge
 
-    def wrong(self: Refresh, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
+    def wrong(self: RollCall, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
         received = list(items)
         news = right(self, tag, received)
         if tag == self.ranks.tag:
@@ -108,7 +108,7 @@ def test_a_merge_that_is_not_commutative_is_found(monkeypatch: pytest.MonkeyPatc
                     self._answers[epoch] = _unpack_ranks(item[_HEAD.size :], form, self.ranks)
         return news
 
-    monkeypatch.setattr(Refresh, "merge", wrong)
+    monkeypatch.setattr(RollCall, "merge", wrong)
     small = shrunk("leader-dies", SMALL, "no-live-node-pruned").run
     assert small.nodes < SMALL
     assert len(small.script.timeline) < 3

@@ -6,9 +6,9 @@ from random import Random
 
 from scenarios.simulated.fakes import SimulatedMlKem
 from smeg.documents.keys import NodeKey, Secret
-from smeg.paths.agreements.key_agreement import Ends, accept, complete, offer
+from smeg.paths.agreements.key_agreement import Parties, accept, complete, offer
 
-ENDS = Ends("home", (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32))
+ENDS = Parties("home", (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32))
 
 
 def agreed(seed: int) -> Secret:

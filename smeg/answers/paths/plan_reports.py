@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.interface.desired_state import desired_state
-from smeg.interface.plan import difference
+from smeg.interface.operations import difference
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.tunnels.interface import (
     AddAddress,

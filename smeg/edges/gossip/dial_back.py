@@ -25,8 +25,8 @@ from smeg.edges.gossip.zmq_sockets import HANDSHAKE, monitor_events, open_monito
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError
-from smeg.host.own_pings import ROUTINE_TEST
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
+from smeg.host.own_pings import ROUTINE_TEST_PREFIX
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation, is_response_to
 from smeg.schedule import Schedule
 
 MIN_TIMEOUT = 2.0
@@ -112,7 +112,7 @@ class DialBackAttempt(Struct):
             if not is_readable(udp, 0):
                 break
             with suppress(OSError):
-                if answered(udp.recv(_MAX_RESPONSE_BYTES), self.entropy):
+                if is_response_to(udp.recv(_MAX_RESPONSE_BYTES), self.entropy):
                     return True
         return False
 
@@ -122,7 +122,7 @@ def start_attempt(own_key: Secret, request: m.DialBack, resolve: Resolve, now: f
     network, record = read_local_network(), request.member.record
     published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
     gossip, tunnel = (proven_endpoints(request.address, _resolved(each, resolve, now), network) for each in published)
-    echo = Echo(request.pinged, mark=ROUTINE_TEST) if request.pinged else None
+    echo = Echo(request.pinged, mark=ROUTINE_TEST_PREFIX) if request.pinged else None
     timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
     deadline = now + timeout if gossip.endpoints or echo is not None else now
     families = {family_of(endpoint.host) for endpoint in tunnel.endpoints}

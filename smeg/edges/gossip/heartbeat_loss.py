@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from math import inf
 
-from smeg.liveness.heartbeat import BEAT_EVERY
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL
 from smeg.liveness.monitored_member import MISSED_AFTER
 from smeg.model.timeouts import member_timeout
 
 PINGS_UNTIL_FALLBACK = 3
 """Consecutive counted pings after which heartbeats fall back to TCP."""
-MIN_PING_DELAY = 1.25 * BEAT_EVERY
+MIN_PING_DELAY = 1.25 * HEARTBEAT_INTERVAL
 """Seconds after a heartbeat until the member pings, unless the heartbeat reported lag."""
 
 

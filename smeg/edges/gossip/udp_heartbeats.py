@@ -39,7 +39,7 @@ from smeg.edges.gossip.heartbeat_format import (
 from smeg.edges.gossip.heartbeat_loss import LossDetector
 from smeg.edges.gossip.heartbeat_sockets import HeartbeatSockets, Origin
 from smeg.errors import RemoteError
-from smeg.liveness.heartbeat import BEAT_EVERY, Beat
+from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, expect, pack
 
@@ -58,7 +58,7 @@ activity. Both ends must agree on this number."""
 FULL_REPEATS = 3
 """Times that a heartbeat is sent in full, to survive packet loss, before datagrams become brief. A ping from the member
 restarts the count, because all copies may have been lost."""
-PIGGYBACK_TIME = 0.6 * BEAT_EVERY
+PIGGYBACK_TIME = 0.6 * HEARTBEAT_INTERVAL
 """Seconds for which a heartbeat is not resent after it was piggybacked on that of another mesh."""
 
 Destination = Endpoint | Origin
@@ -231,7 +231,9 @@ class HeartbeatChannel:
         was_sent = previous is not None and previous[0] == beat and previous[1] <= outbound.sent_at
         if was_sent and len(outbound.beats) > 1 and outbound.sent_at > now - PIGGYBACK_TIME:
             return True
-        outbound.beats = {each: (data, at) for each, (data, at) in outbound.beats.items() if at > now - 2 * BEAT_EVERY}
+        outbound.beats = {
+            each: (data, at) for each, (data, at) in outbound.beats.items() if at > now - 2 * HEARTBEAT_INTERVAL
+        }
         beats = [(each, data) for each, (data, _) in outbound.beats.items()]
         self._send(outbound, outbound.destination, beats[-MAX_HEARTBEATS:])
         outbound.sent_at = now
@@ -256,7 +258,7 @@ class HeartbeatChannel:
         outbound.counter += 1
         if beats != outbound.last_beats:
             outbound.last_beats, outbound.repeats = beats, 0
-            outbound.lag = max(Beat.unpack(beat).lag for _, beat in beats)
+            outbound.lag = max(HeartbeatMessage.unpack(beat).lag for _, beat in beats)
         outbound.repeats += 1
         brief = outbound.brief and outbound.destination is not None and outbound.repeats > FULL_REPEATS
         datagram = seal(outbound.key_id, outbound.key, outbound.counter, beats, brief)

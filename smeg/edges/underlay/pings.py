@@ -16,7 +16,7 @@ from contextlib import suppress
 from ipaddress import IPv6Address
 
 from smeg.edges.system.sockets import accept_only_icmp6_type, is_readable
-from smeg.host.own_pings import IDENTIFIER, SELF_TEST
+from smeg.host.own_pings import ECHO_ID, SELF_TEST_PREFIX
 
 _REQUEST = 128
 _REPLY = 129
@@ -40,7 +40,7 @@ _MAX_REPLIES = 256
 class Echo:
     """A socket for one echo request, which may be resent. If the socket cannot be opened, `send` returns False."""
 
-    def __init__(self, address: str, source: str = "::", mark: bytes = SELF_TEST) -> None:
+    def __init__(self, address: str, source: str = "::", mark: bytes = SELF_TEST_PREFIX) -> None:
         """`source` is the local address. The payload starts with `mark`, by which packet filters recognise it."""
         self._to = (address, 0)
         self._data = mark + os.urandom(12)
@@ -111,7 +111,7 @@ class Pings:
         body = _BODY.pack(number, time.time()).ljust(size - _IPV6_HEADER - _HEADER.size, b"\0")
         # An echo request that cannot be sent counts as lost.
         with suppress(OSError):
-            self._ensure_open().sendto(_HEADER.pack(_REQUEST, 0, 0, IDENTIFIER, number & 0xFFFF) + body, (str(to), 0))
+            self._ensure_open().sendto(_HEADER.pack(_REQUEST, 0, 0, ECHO_ID, number & 0xFFFF) + body, (str(to), 0))
 
     def take_replies(self) -> list[tuple[IPv6Address, int, float]]:
         """Read the waiting replies, as (sender, request number, RTT in seconds)."""
@@ -126,7 +126,7 @@ class Pings:
             except OSError:
                 self.close()
                 break
-            if len(packet) < _HEADER.size + _BODY.size or _HEADER.unpack_from(packet)[3] != IDENTIFIER:
+            if len(packet) < _HEADER.size + _BODY.size or _HEADER.unpack_from(packet)[3] != ECHO_ID:
                 continue
             number, sent_at = _BODY.unpack_from(packet, _HEADER.size)
             # If the clock was set back meanwhile, the difference is negative.

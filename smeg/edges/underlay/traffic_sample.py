@@ -15,7 +15,7 @@ from smeg.edges.system.sockets import (
     RETURN_LENGTH,
     attach_filter,
 )
-from smeg.host.own_pings import IDENTIFIER, ROUTINE_TEST
+from smeg.host.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX
 
 _HEADER = 40
 """Bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
@@ -29,14 +29,14 @@ _FILTER = (
     (LOAD_BYTE, 0, 0, 6),
     (JUMP_IF_EQUAL, 0, 8, socket.IPPROTO_ICMPV6),
     (LOAD_TWO_BYTES, 0, 0, _HEADER + 4),
-    (JUMP_IF_EQUAL, 7, 0, IDENTIFIER),
+    (JUMP_IF_EQUAL, 7, 0, ECHO_ID),
     # A load beyond the end of a packet would drop the packet.
     (LOAD_LENGTH, 0, 0, 0),
-    (JUMP_IF_AT_LEAST, 0, 4, _ECHO_DATA + len(ROUTINE_TEST)),
+    (JUMP_IF_AT_LEAST, 0, 4, _ECHO_DATA + len(ROUTINE_TEST_PREFIX)),
     (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA),
-    (JUMP_IF_EQUAL, 0, 2, int.from_bytes(ROUTINE_TEST[:4], "big")),
+    (JUMP_IF_EQUAL, 0, 2, int.from_bytes(ROUTINE_TEST_PREFIX[:4], "big")),
     (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA + 4),
-    (JUMP_IF_EQUAL, 1, 0, int.from_bytes(ROUTINE_TEST[4:], "big")),
+    (JUMP_IF_EQUAL, 1, 0, int.from_bytes(ROUTINE_TEST_PREFIX[4:], "big")),
     (RETURN_LENGTH, 0, 0, _HEADER),
     (RETURN_LENGTH, 0, 0, 0),
 )

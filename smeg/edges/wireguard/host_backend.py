@@ -17,7 +17,7 @@ from smeg.edges.wireguard.errors import check_mtu, check_name, device_gone, inte
 from smeg.edges.wireguard.routes import Routes, prefixes_by_table
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.interface.plan import batches
+from smeg.interface.operations import batches
 from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,

@@ -1,7 +1,7 @@
 """Defines the state of a WireGuard interface, the operations that change it, and the backends that apply them.
 
 An `InterfaceState` is an interface as it is (`Backend.read`) or as it should be (`smeg/interface/desired_state.py`).
-`smeg/interface/plan.py` compares the two, and returns the `Operation`s that lead from one to the other.
+`smeg/interface/operations.py` compares the two, and returns the `Operation`s that lead from one to the other.
 """
 
 from __future__ import annotations

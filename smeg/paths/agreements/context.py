@@ -19,7 +19,7 @@ from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.agreements.path_messages import FOLLOW_UPS, NOT_ABOUT_PATHS, Kind, PathMessage, on_local_networks, write
 from smeg.paths.agreements.sequence_numbers import SequenceNumbers
-from smeg.paths.evidence.endpoint_search import AFTER_RETURN
+from smeg.paths.evidence.endpoint_search import RETURN_GRACE
 from smeg.paths.evidence.path_mtu import MIN_MTU
 from smeg.paths.relays import ClientRelays, Relays
 from smeg.schedule import Schedule
@@ -105,7 +105,7 @@ class PathContext:
     def grant_grace(self, members: Iterable[NodeKey], now: float) -> None:
         """Discount the silence of these tunnels until now, because a daemon is back or an address has changed."""
         returns = self._returned_at | dict.fromkeys(members, now)
-        self._returned_at = {key: at for key, at in returns.items() if key in self.silent or now < at + AFTER_RETURN}
+        self._returned_at = {key: at for key, at in returns.items() if key in self.silent or now < at + RETURN_GRACE}
 
     def silent_since(self, key: NodeKey) -> float:
         """Since when a tunnel has been silent although the member's daemon runs."""
@@ -116,8 +116,8 @@ class PathContext:
         """Whether a silent tunnel is a reason to ask this member for another path. It is not while the member's daemon
         is down or just back, because the request would arrive when the tunnel works again."""
         returned_at = self._returned_at.get(key)
-        if returned_at is not None and schedule.now < returned_at + AFTER_RETURN:
-            schedule.wake_at(returned_at + AFTER_RETURN)
+        if returned_at is not None and schedule.now < returned_at + RETURN_GRACE:
+            schedule.wake_at(returned_at + RETURN_GRACE)
             return False
         return key not in self.down
 
@@ -126,9 +126,9 @@ class PathContext:
 
     def reaches(self, key: NodeKey) -> bool:
         """Whether this member is a live peer, and the tunnel between it and this node answers."""
-        return self.is_live_peer(key) and (self.serves_by_tcp(key) or not self.is_unreachable(key))
+        return self.is_live_peer(key) and (self.replies_over_tcp(key) or not self.is_unreachable(key))
 
-    def serves_by_tcp(self, key: NodeKey) -> bool:
+    def replies_over_tcp(self, key: NodeKey) -> bool:
         """Whether the member has initiated WireGuard over TCP, and WireGuard here replies that way. The open socket
         alone does not show that, because it outlives its use."""
         return key in self.tcp.accepted and self.endpoint_of(key) == Endpoint(LOCALHOST, self.tcp.accepted[key])

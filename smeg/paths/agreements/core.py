@@ -210,9 +210,9 @@ class Paths(Scheduled):
         match message.kind:
             case Kind.KEY:
                 return self._preshared.receive(message, sender, now)
-            case Kind.EVICTED:
+            case Kind.EVICTION_QUERY:
                 return self._evictions.handle_request(message)
-            case Kind.GONE:
+            case Kind.EVICTION_APPLIED:
                 self._evictions.handle_answer(message)
             case Kind.AGREED:
                 self._detours.handle_agreement(message, now)

@@ -61,7 +61,7 @@ class EvictionChecks:
             return progress, []
         self._ask_at = now + REQUEST_INTERVAL
         asked = sorted(waiting - {context.own})[:MAX_ASKED]
-        requests = (PathMessage(Kind.EVICTED, context.own, key, eviction) for key in asked)
+        requests = (PathMessage(Kind.EVICTION_QUERY, context.own, key, eviction) for key in asked)
         return progress, [out for request in requests for out in context.send_via_relays(request)]
 
     def _track(self, eviction: int) -> set[NodeKey]:
@@ -84,7 +84,7 @@ class EvictionChecks:
     def handle_request(self, message: PathMessage) -> list[Message]:
         """Confirm an eviction to the member that asks, if it has been applied here."""
         context = self._context
-        answer = PathMessage(Kind.GONE, context.own, message.author, message.number)
+        answer = PathMessage(Kind.EVICTION_APPLIED, context.own, message.author, message.number)
         return context.send_via_relays(answer) if self._is_applied_here(message.number) else []
 
     def handle_answer(self, message: PathMessage) -> None:

@@ -22,7 +22,7 @@ NO_KEY = bytes(FINGERPRINT_BYTES)
 _DOMAIN = b"smegmesh/1/preshared\0"
 
 
-class Ends(Struct, frozen=True):
+class Parties(Struct, frozen=True):
     """The mesh, and the node key and the WireGuard key of each of the two members."""
 
     mesh: str
@@ -36,7 +36,7 @@ def offer(entropy: Entropy, ml_kem: MlKem) -> tuple[Secret, bytes]:
     return seed, ml_kem.public_key(seed.reveal())
 
 
-def accept(public: bytes, ends: Ends, ml_kem: MlKem) -> tuple[bytes, Secret]:
+def accept(public: bytes, ends: Parties, ml_kem: MlKem) -> tuple[bytes, Secret]:
     """The ciphertext that the responder sends, and the key. Raises `RemoteError`."""
     try:
         shared, ciphertext = ml_kem.encapsulate(public)
@@ -45,7 +45,7 @@ def accept(public: bytes, ends: Ends, ml_kem: MlKem) -> tuple[bytes, Secret]:
     return ciphertext, _derive(shared, public, ciphertext, ends)
 
 
-def complete(seed: Secret, ciphertext: bytes, ends: Ends, ml_kem: MlKem) -> Secret:
+def complete(seed: Secret, ciphertext: bytes, ends: Parties, ml_kem: MlKem) -> Secret:
     """The same key, for the initiator. A false ciphertext gives a different key. Raises `RemoteError`."""
     if len(ciphertext) != CIPHERTEXT_BYTES:
         raise RemoteError("bad-key", "this is not a ciphertext of ML-KEM-768")
@@ -60,7 +60,7 @@ def fingerprint(key: Secret | None) -> bytes:
     return hashlib.blake2b(key.reveal(), digest_size=FINGERPRINT_BYTES, person=b"smeg-preshared").digest()
 
 
-def _derive(shared: bytes, public: bytes, ciphertext: bytes, ends: Ends) -> Secret:
+def _derive(shared: bytes, public: bytes, ciphertext: bytes, ends: Parties) -> Secret:
     salt = hashlib.sha256(public + ciphertext).digest()
     info = _DOMAIN + b"\0".join((ends.mesh.encode(), *ends.initiator, *ends.responder))
     return Secret(HKDF(SHA256(), KEY_BYTES, salt, info).derive(shared))

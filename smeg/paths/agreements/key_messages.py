@@ -23,20 +23,20 @@ class Step(bytes, Enum):
 
     OFFER = b"o"
     """Offers a public key."""
-    TAKE = b"t"
+    SWITCH = b"t"
     """Asks the other to use this key from now on if it knows the key, otherwise none, and to confirm it."""
 
     # The steps of the other member.
 
     ACCEPT = b"a"
     """Answers an offer with the ciphertext, and with the fingerprint of the key that results from it."""
-    HAS = b"h"
-    """Confirms `TAKE` with the key that is in use here now."""
-    ASK = b"w"
+    CONFIRM = b"h"
+    """Confirms `SWITCH` with the key that is in use here now."""
+    RESYNC = b"w"
     """The same without being asked, because something is wrong or no key was offered."""
 
 
-SIZES = {Step.OFFER: PUBLIC_BYTES, Step.ACCEPT: CIPHERTEXT_BYTES}
+DATA_BYTES = {Step.OFFER: PUBLIC_BYTES, Step.ACCEPT: CIPHERTEXT_BYTES}
 """Bytes of data in a message. A member that does not agree on keys sends none."""
 REFUSALS = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
 """The values of `KeyMessage.refusal`. A message has the index of one of them."""
@@ -64,6 +64,6 @@ def read(body: bytes) -> KeyMessage:
         message = KeyMessage(Step(step), key, reply_to, REFUSALS[refusal], body[_HEAD.size :])
     except (struct.error, ValueError, IndexError):
         raise RemoteError("malformed", "this message about a preshared key cannot be read") from None
-    if len(message.data) != (SIZES.get(message.step, 0) if message.refusal is None else 0):
+    if len(message.data) != (DATA_BYTES.get(message.step, 0) if message.refusal is None else 0):
         raise RemoteError("malformed", "this message about a preshared key has the wrong size")
     return message

@@ -41,11 +41,11 @@ class Kind(bytes, Enum):
     """Asks for WireGuard over TCP, on the gossip connection, because UDP does not get through."""
     SILENT = b"s"
     """Asks the relays and the addressee to test their tunnels, because the author's packets are lost. Gets no reply."""
-    EVICTED = b"e"
+    EVICTION_QUERY = b"e"
     """Asks to confirm that the tunnel to an evicted node is gone. `number` is the first 8 bytes of its WireGuard
     key."""
-    GONE = b"g"
-    """The answer to `EVICTED`, with the same number."""
+    EVICTION_APPLIED = b"g"
+    """The answer to `EVICTION_QUERY`, with the same number."""
     AGREED = b"y"
     """The answer to one of the messages about paths: what it asked for is done."""
     KEY = b"k"
@@ -56,11 +56,11 @@ class Kind(bytes, Enum):
     """Tells the addressee that its sequence numbers are too low. `number` is the highest that was seen."""
 
 
-NOT_ABOUT_PATHS = frozenset({Kind.EVICTED, Kind.GONE, Kind.KEY, Kind.TEST, Kind.RENUMBER})
+NOT_ABOUT_PATHS = frozenset({Kind.EVICTION_QUERY, Kind.EVICTION_APPLIED, Kind.KEY, Kind.TEST, Kind.RENUMBER})
 """Messages that can be forwarded without knowing where their author's packets come from."""
 FOLLOW_UPS = frozenset({Kind.AGREED, Kind.DIRECT, Kind.KEY})
 """Messages that usually follow one from their addressee."""
-WITHOUT_OWN_NUMBER = frozenset({Kind.EVICTED, Kind.GONE, Kind.AGREED, Kind.RENUMBER})
+WITHOUT_OWN_NUMBER = frozenset({Kind.EVICTION_QUERY, Kind.EVICTION_APPLIED, Kind.AGREED, Kind.RENUMBER})
 """Messages whose `number` is not the author's next sequence number."""
 
 

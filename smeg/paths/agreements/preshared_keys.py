@@ -22,7 +22,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
-from smeg.paths.agreements.key_agreement import Ends, accept, complete, fingerprint, offer
+from smeg.paths.agreements.key_agreement import Parties, accept, complete, fingerprint, offer
 from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.agreements.ml_kem import MlKem
 from smeg.paths.agreements.path_messages import Kind, PathMessage
@@ -34,7 +34,7 @@ from smeg.schedule import Schedule
 
 RENEW_AFTER = 3600.0
 """Seconds for which a key is used. It is used for longer while no packets pass."""
-FRESH_FOR = 100.0
+SWITCH_WINDOW = 100.0
 """Keys may be changed for so many seconds after a handshake, because the next handshake is not near."""
 OVERDUE_AFTER = 140.0
 """Seconds after a handshake from which the next one is overdue."""
@@ -200,15 +200,15 @@ class KeyNegotiator:
         return self._send_next_request(key, pair, is_coordinator, now)
 
     def _send_next_request(self, key: NodeKey, pair: Pair, is_coordinator: bool, now: float) -> list[Message]:
-        may_offer = now < pair.last_used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
+        may_offer = now < pair.last_used_at + USED_FOR and now >= pair.next_offer_at and self._no_key_reason is None
         used_for = now - pair.first_used_at - self._context.margin.key_delay
         if not is_coordinator:
             awaits_offer = may_offer and pair.key is None and used_for >= ASK_FOR_OFFER_AFTER
-            body = KeyMessage(Step.ASK, fingerprint(pair.key), refusal=self._no_key_reason)
+            body = KeyMessage(Step.RESYNC, fingerprint(pair.key), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if pair.needs_sync or awaits_offer else []
         if pair.needs_sync:
             # This end's interface has to have the key before the other end is told to rely on it.
-            body = KeyMessage(Step.TAKE, fingerprint(pair.proposed), refusal=self._no_key_reason)
+            body = KeyMessage(Step.SWITCH, fingerprint(pair.proposed), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if self._is_applied() else []
         due = used_for >= 0 if pair.since is None else now >= pair.since + RENEW_AFTER
         if self._ml_kem is None or not may_offer or not due or pair.new is not None:
@@ -234,7 +234,7 @@ class KeyNegotiator:
 
     def _has_fresh_session(self, pair: Pair, now: float) -> bool:
         handshake_at = self._last_handshake(pair)
-        return handshake_at is not None and now < handshake_at + FRESH_FOR
+        return handshake_at is not None and now < handshake_at + SWITCH_WINDOW
 
     def _needs_comparison(self, key: NodeKey, pair: Pair, now: float) -> bool:
         """Whether a handshake is overdue, and the two have not compared their keys since."""
@@ -254,16 +254,16 @@ class KeyNegotiator:
         peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
         return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
 
-    def _ends(self, initiator: NodeKey, responder: NodeKey) -> Ends:
+    def _ends(self, initiator: NodeKey, responder: NodeKey) -> Parties:
         one, two = ((key, self._context.members[key].certified.wireguard) for key in (initiator, responder))
-        return Ends(self._context.mesh, one, two)
+        return Parties(self._context.mesh, one, two)
 
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Handles a message from the other end. Raises `RemoteError`."""
         body = read(message.body)
         if not self._try_initialise(now):
             # After a reboot the others ask at once whether this node still has their keys.
-            if body.step in (Step.ASK, Step.TAKE) and len(self._early) < MAX_PAIRS:
+            if body.step in (Step.RESYNC, Step.SWITCH) and len(self._early) < MAX_PAIRS:
                 self._early[message.author] = message, sender
             return []
         pair = self._ensure_pair(message.author)
@@ -278,7 +278,7 @@ class KeyNegotiator:
         match body.step, self._coordinates(message.author):
             case Step.OFFER, False:
                 return self._accept(pair, message, body, sender)
-            case Step.TAKE, False:
+            case Step.SWITCH, False:
                 self._plan_handshake(
                     pair, message.author, body.key not in (fingerprint(pair.key), fingerprint(pair.new))
                 )
@@ -290,11 +290,11 @@ class KeyNegotiator:
                     pair.refused(now)
             case Step.ACCEPT, True if request is not None and request.seed is not None:
                 self._complete(pair, message.author, body, request.seed, now)
-            case Step.HAS, True if request is not None and request.step is Step.TAKE:
+            case Step.CONFIRM, True if request is not None and request.step is Step.SWITCH:
                 self._plan_handshake(pair, message.author, pair.differs or body.key != fingerprint(pair.proposed))
                 pair.use_key(pair.key_with_fingerprint(body.key), now)
                 pair.agreed(now)
-            case Step.ASK, True:
+            case Step.RESYNC, True:
                 pair.differs = body.key != fingerprint(pair.key)
                 pair.use_key(pair.key_with_fingerprint(body.key), now)
                 pair.propose(pair.key)
@@ -338,7 +338,7 @@ class KeyNegotiator:
         if pair.pending_reply is not None:
             number, sender = pair.pending_reply
             pair.pending_reply = None
-            content = KeyMessage(Step.HAS, fingerprint(pair.key), number, self._no_key_reason)
+            content = KeyMessage(Step.CONFIRM, fingerprint(pair.key), number, self._no_key_reason)
             out.append(self._context.send(sender, self._context.new_message(Kind.KEY, key, pack(content))))
         if pair.needs_handshake:
             pair.needs_handshake = False

@@ -60,7 +60,7 @@ class Pair(Struct):
     """When both ends were last known to have the same key."""
     paused_until: float = -inf
     pause: float = PAUSE
-    offers_at: float = -inf
+    next_offer_at: float = -inf
     """No new key is asked for before this time."""
     first_used_at: float = inf
     last_used_at: float = -inf
@@ -93,7 +93,7 @@ class Pair(Struct):
     def refused(self, now: float) -> None:
         """The other end does not agree on a key."""
         self.pending = None
-        self.offers_at = now + PAUSE_AFTER_REFUSAL
+        self.next_offer_at = now + PAUSE_AFTER_REFUSAL
 
     def agreed(self, now: float) -> None:
         """Both ends have the same key."""

@@ -11,8 +11,8 @@ from collections.abc import Callable, Container
 from smeg.documents.keys import NodeKey
 from smeg.rate_limits import TokenBuckets
 
-PER_SECOND = 1000
-REORDER_WINDOW = 2 * PER_SECOND
+NUMBERS_PER_SECOND = 1000
+REORDER_WINDOW = 2 * NUMBERS_PER_SECOND
 """A number may be this much lower than the highest one because messages were reordered."""
 MAX_NUMBER = 2**63
 MAX_CORRECTED = 1024
@@ -39,7 +39,7 @@ class SequenceNumbers:
                 del numbers[key]
 
     def next_for(self, addressee: NodeKey) -> int:
-        self._last = max(self._last + 1, self._wall() * PER_SECOND)
+        self._last = max(self._last + 1, self._wall() * NUMBERS_PER_SECOND)
         if addressee not in self._last_to:
             return self._last
         self._last_to[addressee] = max(self._last_to[addressee] + 1, self._last)

@@ -22,7 +22,7 @@ RESTART_INTERVAL = 10.0
 FIRST_PAUSE = 15.0
 """Seconds before the message is repeated. This time doubles."""
 LONGEST_PAUSE = 60.0
-AGAIN = b"again"
+REPEAT_BODY = b"again"
 """The body of a repeated message. It causes only a ping, because each restart loses the packets of other members."""
 
 
@@ -48,7 +48,9 @@ class SilentClients:
             if key not in before or (may_repeat and schedule.is_due(self._repeats.until(key))):
                 self._repeats.extend(key, schedule.now)
                 schedule.wake_at(self._repeats.until(key))
-                out += context.send_via_relays(context.new_message(Kind.SILENT, key, AGAIN if key in before else b""))
+                out += context.send_via_relays(
+                    context.new_message(Kind.SILENT, key, REPEAT_BODY if key in before else b"")
+                )
         return out
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
@@ -62,7 +64,7 @@ class SilentClients:
             peers = {author.key} if own is not None and author.waits_for(own) else set()
         out: list[Message] = []
         for peer in sorted(peers - context.silent.keys()):
-            if message.body == AGAIN:
+            if message.body == REPEAT_BODY:
                 out.append(m.TunnelSuspected(context.mesh, peer))
             elif now >= self._next_restart_at.get(peer, now):
                 self._next_restart_at[peer] = now + RESTART_INTERVAL

@@ -29,7 +29,7 @@ from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-DELAY = 5.0
+SHORTEST_DELAY = 5.0
 """Seconds for which a single peer has to be unreachable while others answer. Usually another peer relays by then."""
 JITTER_PER_PEER = 0.05
 """Seconds for each peer of the mesh. Each node waits for a random additional time of up to this sum. So if a peer has
@@ -46,7 +46,7 @@ NEXT_TUNNEL_AFTER = 5.0
 PAUSE = 5.0
 """Seconds before a peer is asked again after a failure. This time doubles with each failure."""
 LONGEST_PAUSE = 600.0
-SMALL = b"small"
+LOW_MTU_BODY = b"small"
 """The body of a request that is made because only small packets get through. Older nodes expect none."""
 MAX_TCP_TUNNELS = 16
 """The most tunnels over TCP that one node initiates."""
@@ -90,7 +90,7 @@ class TcpFallback:
     def _step_with_request(self, key: NodeKey, event: Event, request: PathMessage) -> _Tunnel:
         """A request of either end replaces what was known about the tunnel."""
         state = self._tunnels[key].state if key in self._tunnels else State.DEFAULT
-        self._tunnels[key] = _Tunnel(state.after(event), request.number, is_udp_mtu_low=request.body == SMALL)
+        self._tunnels[key] = _Tunnel(state.after(event), request.number, is_udp_mtu_low=request.body == LOW_MTU_BODY)
         return self._tunnels[key]
 
     def add_to(self, agreements: dict[NodeKey, Agreement]) -> None:
@@ -99,7 +99,7 @@ class TcpFallback:
                 agreements[key] = replace(
                     agreements.get(key, NO_AGREEMENT),
                     initiates_tcp=tunnel.state.sends_by_tcp,
-                    accepts_tcp=tunnel.state is State.TCP_SERVED,
+                    accepts_tcp=tunnel.state is State.TCP_RESPONDER,
                     is_udp_mtu_low=tunnel.is_udp_mtu_low,
                 )
 
@@ -125,7 +125,7 @@ class TcpFallback:
                 self._step(key, Event.NO_ANSWER)
                 self._pauses.extend(key, now)
         for key in self._tunnels.keys() - context.tcp.accepted.keys():
-            if self._tunnels[key].state is State.TCP_SERVED and schedule.is_due(self._tunnels[key].fails_at):
+            if self._tunnels[key].state is State.TCP_RESPONDER and schedule.is_due(self._tunnels[key].fails_at):
                 self._step(key, Event.ENDED)
         return self._ask(schedule)
 
@@ -151,7 +151,7 @@ class TcpFallback:
 
     def _request(self, key: NodeKey) -> Message:
         is_mtu_low = key not in self._context.silent and not self._context.is_decrypted(key)
-        message = self._context.new_message(Kind.TCP, key, SMALL if is_mtu_low else b"")
+        message = self._context.new_message(Kind.TCP, key, LOW_MTU_BODY if is_mtu_low else b"")
         self._step_with_request(key, Event.ASKED_FOR_TCP, message)
         return self._context.send(key, message)
 
@@ -201,7 +201,7 @@ class TcpFallback:
     def _udp_fails(self, key: NodeKey) -> bool:
         """Whether the tunnel with this member does not answer, or only small packets get through."""
         context = self._context
-        return key in context.silent or (key in context.small_packets_only and not context.serves_by_tcp(key))
+        return key in context.silent or (key in context.small_packets_only and not context.replies_over_tcp(key))
 
     def _candidates(self) -> list[NodeKey]:
         """The members with which this node should initiate TCP, if no other member relays to them."""
@@ -237,7 +237,7 @@ class TcpFallback:
         is_urgent = self._context.udp_blocked and not self._context.has_dialled_only_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until
-        longest = min(DELAY + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_DELAY)
+        longest = min(SHORTEST_DELAY + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_DELAY)
         # The first random delay for each peer is kept, so that the deadline does not move.
-        delay = self._delays.setdefault(key, self._random.uniform(DELAY, longest))
+        delay = self._delays.setdefault(key, self._random.uniform(SHORTEST_DELAY, longest))
         return max(paused_until, self._context.silent_since(key) + delay)

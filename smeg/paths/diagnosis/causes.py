@@ -20,7 +20,7 @@ class Observation(Struct, frozen=True):
     is_relayed: bool
     is_stuck: bool
     """Whether no other path works. Otherwise WireGuard also counts the packets on that path."""
-    blames_port: bool
+    udp_works_elsewhere: bool
     """Whether the other end is a peer, and another member has answered by UDP since the tunnel stopped answering."""
     wall: int
 
@@ -35,7 +35,7 @@ def diagnose(own: Observation, report: Report | None) -> Diagnosis:
     if not report.knows_key:
         return Diagnosis(Cause.UNKNOWN_KEY)
     has_arrived = report.has_arrived if own.was_sent else None
-    if report.has_counted and (has_arrived or own.is_stuck):
+    if report.has_accepted and (has_arrived or own.is_stuck):
         return Diagnosis(Cause.ANSWERS_LOST)
     if has_arrived is None:
         return Diagnosis(Cause.UNWATCHED)
@@ -44,4 +44,4 @@ def diagnose(own: Observation, report: Report | None) -> Diagnosis:
         return Diagnosis(Cause.CLOCK_BEHIND, behind) if behind > CLOCK_TOLERANCE else Diagnosis(Cause.REFUSED)
     if own.is_relayed:
         return Diagnosis(Cause.LOST_NEAR_RELAY)
-    return Diagnosis(Cause.PORT_CLOSED if own.blames_port else Cause.NOT_ARRIVING)
+    return Diagnosis(Cause.PORT_CLOSED if own.udp_works_elsewhere else Cause.NOT_ARRIVING)

@@ -13,8 +13,8 @@ from msgspec import Struct
 
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.model.tunnels.path_state import Diagnosis
-from smeg.paths.diagnosis.steps import INDEX_BYTES, Announcement, Question, Report, Step, Watching
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered
+from smeg.paths.diagnosis.steps import INDEX_BYTES, Announcement, AnnouncementAck, Report, ReportRequest, Step
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, is_response_to
 from smeg.rate_limits import TokenBucket
 
 FIRST_TEST_AFTER = 3.0
@@ -29,7 +29,7 @@ COPIES = 3
 """How often the handshake is sent, so that one lost packet is not taken for a firewall. WireGuard accepts one copy."""
 COPY_INTERVAL = 0.3
 ANSWER_TIMEOUT = 0.5
-"""Seconds from the last copy until the `Question`, on a fast link."""
+"""Seconds from the last copy until the `ReportRequest`, on a fast link."""
 TEST_RATE, TEST_BURST = 2.0, 16
 """The tests that begin per second, and at once."""
 MAX_WITH_OTHER_PATH = 8
@@ -117,18 +117,18 @@ class Initiator:
     def is_stuck(self, member: NodeKey) -> bool:
         return self._troubles[member].is_stuck
 
-    def receive_step(self, member: NodeKey, step: Watching | Report, now: float) -> None:
+    def receive_step(self, member: NodeKey, step: AnnouncementAck | Report, now: float) -> None:
         test = self._tests.get(member)
         if test is None or test.index != step.index:
             return
-        if isinstance(step, Watching) and test.challenge is None:
+        if isinstance(step, AnnouncementAck) and test.challenge is None:
             test.challenge, test.next_at = step.challenge, now
         elif isinstance(step, Report) and test.has_asked:
             test.report, test.next_at = step, now
 
     def receive_packet(self, packet: bytes) -> None:
         for test in self._tests.values():
-            test.was_answered |= answered(packet, test.entropy)
+            test.was_answered |= is_response_to(packet, test.entropy)
 
     def take_due(self, in_use: Container[NodeKey], now: float) -> DueActions:
         """Advance the tests whose time has come, and begin new ones. Tunnels `in_use` are tested first."""
@@ -144,7 +144,7 @@ class Initiator:
                 due.handshakes.append(test)
             else:
                 test.has_asked, test.next_at = True, self._timeout(key, now)
-                due.steps.append((key, Question(test.index, test.challenge, self.is_stuck(key))))
+                due.steps.append((key, ReportRequest(test.index, test.challenge, self.is_stuck(key))))
         due.steps += self._begin_tests(in_use, now)
         return due
 

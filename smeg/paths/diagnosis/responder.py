@@ -13,11 +13,11 @@ from msgspec import Struct
 from smeg.documents.keys import Entropy
 from smeg.documents.records import Member
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.diagnosis.steps import CHALLENGE_BYTES, Announcement, Question, Report, Watching
+from smeg.paths.diagnosis.steps import CHALLENGE_BYTES, Announcement, AnnouncementAck, Report, ReportRequest
 from smeg.rate_limits import TokenBucket, TokenBuckets
 
-WATCH_FOR = 30.0
-"""Seconds within which the `Question` has to follow an `Announcement`."""
+TEST_LIFETIME = 30.0
+"""Seconds within which the `ReportRequest` has to follow an `Announcement`."""
 RESET_INTERVAL = 10.0
 """The shortest time in seconds between two removals of one peer."""
 MEMBER_RATE, MEMBER_BURST = 0.5, 3
@@ -52,19 +52,19 @@ class Responder:
 
     def begin(
         self, initiator: Member, step: Announcement, stats: Mapping[bytes, PeerStats], now: float
-    ) -> Watching | None:
+    ) -> AnnouncementAck | None:
         """Begin a test. Returns None for a repeated announcement, and if the rate limit is exceeded."""
         key = initiator.certified.wireguard
         if (key in self._watches and self._watches[key].announcement == step) or not self._tests.take(key, now):
             return None
         challenge = self._entropy(CHALLENGE_BYTES)
-        self._watches[key] = _Watch(step, challenge, stats[key].received if key in stats else 0, now + WATCH_FOR)
-        return Watching(step.index, challenge)
+        self._watches[key] = _Watch(step, challenge, stats[key].received if key in stats else 0, now + TEST_LIFETIME)
+        return AnnouncementAck(step.index, challenge)
 
     def finish(
         self,
         initiator: Member,
-        step: Question,
+        step: ReportRequest,
         stats: Mapping[bytes, PeerStats],
         arrived: Container[bytes] | None,
         now: float,
@@ -78,7 +78,7 @@ class Responder:
         del self._watches[key]
         knows_key = watch.announcement.wireguard == key and key in stats
         # The counter starts at 0 again when a tunnel is restarted.
-        has_counted = knows_key and stats[key].received not in (0, watch.received)
-        resets_peer = step.asks_for_reset and knows_key and not has_counted and self._removals.take(key, now)
+        has_accepted = knows_key and stats[key].received not in (0, watch.received)
+        resets_peer = step.asks_for_reset and knows_key and not has_accepted and self._removals.take(key, now)
         has_arrived = None if arrived is None else step.index in arrived
-        return Report(step.index, has_arrived, knows_key, has_counted, resets_peer, max(0, self._wall()))
+        return Report(step.index, has_arrived, knows_key, has_accepted, resets_peer, max(0, self._wall()))

@@ -1,7 +1,7 @@
 """Encodes the four messages by which two members trace a test handshake. Each is the body of a signed `PathMessage`.
 
-The initiator sends `Announcement` and `Question`, and the responder replies with `Watching` and `Report`. The initiator
-picks the random index, and the responder the random challenge, so replays fail without relying on clocks.
+The initiator sends `Announcement` and `ReportRequest`, and the responder replies with `AnnouncementAck` and `Report`.
+The initiator picks the random index, and the responder the random challenge, so replays fail without relying on clocks.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ class Announcement(_Step, frozen=True, tag=1):
     """The initiator's public key in the handshake."""
 
 
-class Watching(_Step, frozen=True, tag=2):
+class AnnouncementAck(_Step, frozen=True, tag=2):
     challenge: Challenge
 
 
-class Question(_Step, frozen=True, tag=3):
+class ReportRequest(_Step, frozen=True, tag=3):
     challenge: Challenge
     asks_for_reset: bool
     """Whether WireGuard should remove the initiator and add it again, if it has accepted no packet from it."""
@@ -43,14 +43,14 @@ class Report(_Step, frozen=True, tag=4):
     has_arrived: bool | None
     """None if the daemon cannot see the packets at WireGuard's port."""
     knows_key: bool
-    has_counted: bool
+    has_accepted: bool
     """Whether WireGuard has accepted any packet of the initiator since the announcement."""
     has_reset_peer: bool
     wall: Annotated[int, Meta(ge=0, le=MAX_TIME)]
     """Seconds since 1970."""
 
 
-Step = Announcement | Watching | Question | Report
+Step = Announcement | AnnouncementAck | ReportRequest | Report
 _DECODER: msgpack.Decoder[Step] = msgpack.Decoder(Step)
 MAX_BYTES = 256
 

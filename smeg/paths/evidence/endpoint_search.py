@@ -24,7 +24,7 @@ from smeg.model.tunnels.interface import PeerStats, has_session
 
 FIRST_TIMEOUT = 2.0
 """Seconds for the handshake of a new tunnel. The end with the higher key starts 1.5 s after the other."""
-AFTER_RETURN = 3.0
+RETURN_GRACE = 3.0
 """Seconds that a daemon which was down has to create its interface and complete its handshakes."""
 ATTEMPT_TIMEOUT = 1.0
 """Seconds for the handshake at every further endpoint."""
@@ -58,7 +58,7 @@ WAKE_DELAY = 0.2
 """Seconds from the first packet until WireGuard is polled."""
 BUSY_POLL = 1.5
 """Seconds between two polls while something is sent."""
-TOLERANCE = 0.5
+HANDSHAKE_TOLERANCE = 0.5
 """Seconds by which a handshake may precede a suspicion, and still refute it."""
 KEEPALIVE_BYTES = 32
 """The size of an empty packet, as WireGuard counts it. Such a packet gets no answer."""
@@ -88,7 +88,7 @@ class Search(Struct):
     """How many handshakes may fail before that last handshake."""
     retries: int = 0
     used_at: float = -inf
-    only_waits: bool = False
+    is_passive: bool = False
     """Whether there is no endpoint to try, so that only the other end can start a handshake."""
 
     def retry(self, now: float) -> None:
@@ -103,7 +103,7 @@ class Search(Struct):
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
         """The next endpoint to try. None at the end of a round."""
         untried = next((endpoint for endpoint in candidates if endpoint not in self.tried), None)
-        self.only_waits = untried is None and not self.tried
+        self.is_passive = untried is None and not self.tried
         if untried is not None and self.unconfirmed and self.extra_handshakes:
             self.extra_handshakes -= 1
             self.next_attempt_at = now + CONFIRM_TIMEOUT
@@ -129,7 +129,7 @@ class Search(Struct):
         """`last` are the counters at the poll before. After a short sleep, a client goes on in its old session."""
         has_data = tunnel.has_answered(last.received) and tunnel.received > last.received + 2 * KEEPALIVE_BYTES
         return tunnel.age is not None and (
-            now - tunnel.age > self.suspected_at - TOLERANCE or (self.only_waits and has_data)
+            now - tunnel.age > self.suspected_at - HANDSHAKE_TOLERANCE or (self.is_passive and has_data)
         )
 
 
@@ -145,7 +145,7 @@ class EndpointSearches:
         self._stats: Mapping[bytes, PeerStats] = {}
         """The counters at the last poll."""
         self._unanswered_since: dict[bytes, float] = {}
-        self.doubted: set[bytes] = set()
+        self.force_ping: set[bytes] = set()
         """Peers that get pings after the next poll, whatever it shows, because other evidence puts them in doubt."""
         self._trusted_until: dict[bytes, float] = {}
         self._busy_poll_at = inf
@@ -193,12 +193,12 @@ class EndpointSearches:
         for search in self.pending.values():
             search.is_silent = True
 
-    def answers_at(self, key: bytes, endpoint: Endpoint, now: float) -> None:
+    def note_response_from(self, key: bytes, endpoint: Endpoint, now: float) -> None:
         """The peer has answered a test packet at this endpoint. Try it now, if it was not tried yet."""
         if key in self.pending and endpoint not in self.pending[key].tried:
             self.pending[key].next_attempt_at = now
 
-    def hurry(self, keys: Iterable[bytes], now: float) -> None:
+    def retry_by(self, keys: Iterable[bytes], now: float) -> None:
         """Make the next attempt for these tunnels at once."""
         for key in self.pending.keys() & keys:
             self.pending[key].next_attempt_at = min(self.pending[key].next_attempt_at, now)
@@ -248,8 +248,8 @@ class EndpointSearches:
                 self._unanswered_since.setdefault(key, now)
             if key in self._relayed:
                 self._track_relayed_handshake(key, tunnel, key in used, now)
-        self._unanswered_since = dict.fromkeys(sorted(self.doubted & stats.keys()), now) | self._unanswered_since
-        self._stats, self.doubted = stats, set()
+        self._unanswered_since = dict.fromkeys(sorted(self.force_ping & stats.keys()), now) | self._unanswered_since
+        self._stats, self.force_ping = stats, set()
         self._suspect_unanswered(now)
         return answered
 

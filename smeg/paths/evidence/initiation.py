@@ -48,7 +48,7 @@ def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
     return message + mac1(message, mac_key(peer)) + bytes(16)
 
 
-def answered(packet: bytes, entropy: bytes) -> bool:
+def is_response_to(packet: bytes, entropy: bytes) -> bool:
     """Whether this packet is the response or the cookie reply to the initiation that was built from `entropy`."""
     index = entropy[32:ENTROPY_BYTES]
     if packet.startswith(RESPONSE):

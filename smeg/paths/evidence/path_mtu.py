@@ -12,9 +12,9 @@ from smeg.schedule import Schedule
 
 MIN_MTU = 1280
 """The smallest MTU that IPv6 allows."""
-SMALL = 64
+SMALL_PROBE = 64
 """Bytes of a packet that gets through on every path that works."""
-STEP = 20
+STEP_BYTES = 20
 """Bytes between two sizes that are tried."""
 ANSWER_TIMEOUT = 1.0
 """Seconds to wait for an answer. On a slow link it is twice the round-trip time."""
@@ -32,7 +32,7 @@ class PathMtuSearch:
 
     def __init__(self, mtu: int) -> None:
         self.size = mtu
-        """The largest packet that gets through, in bytes. `SMALL` if not even `MIN_MTU` does."""
+        """The largest packet that gets through, in bytes. `SMALL_PROBE` if not even `MIN_MTU` does."""
         self.round_trip = 0.0
         """The round-trip time of small packets in seconds."""
         self._mtu = mtu
@@ -73,19 +73,19 @@ class PathMtuSearch:
         self._answered.clear()
         is_outage = self._was_silent and self.size == self._mtu
         if (self._misses and not is_outage) or now >= self._raise_at:
-            return [*range(MIN_MTU, self._mtu, STEP), self._mtu, SMALL]
-        return [self.size] if self._is_routine else [self.size, SMALL]
+            return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu, SMALL_PROBE]
+        return [self.size] if self._is_routine else [self.size, SMALL_PROBE]
 
     def answered(self, size: int, sent_at: float) -> None:
         """Record a reply. A small probe counts only if it was sent after the large ones, which may just be queued."""
-        if size != SMALL or (self._sent_at is not None and sent_at >= self._sent_at):
+        if size != SMALL_PROBE or (self._sent_at is not None and sent_at >= self._sent_at):
             self._answered.add(size)
 
     def _evaluate(self, now: float) -> None:
         self._sent_at = None
         largest = max(self._answered, default=0)
         # An outage may have ended after the large packets were sent, and before a small packet was.
-        may_be_outage = self._was_silent and largest == SMALL
+        may_be_outage = self._was_silent and largest == SMALL_PROBE
         self._was_silent = largest == 0 and not self._is_routine
         if largest < self.size and (may_be_outage or self._misses < self._retries(largest)):
             self._misses += 1

@@ -38,10 +38,11 @@ FIRST_INTERVAL = 0.25
 INTERVAL_FRACTION = 1 / 8
 """Later the interval is this fraction of the time since the first probe."""
 LONGEST_INTERVAL = 60.0
-REST_AFTER = 30.0
-REST = 200.0
-"""Seconds of a single pause after `REST_AFTER` unanswered seconds, if a NAT mapping may be stale. A router with a new
-address may translate WireGuard's port to its old one until the mapping is idle for 180 s (conntrack's timeout)."""
+STALE_MAPPING_AFTER = 30.0
+MAPPING_EXPIRY_PAUSE = 200.0
+"""Seconds of a single pause after `STALE_MAPPING_AFTER` unanswered seconds, if a NAT mapping may be stale. A router
+with a new address may translate WireGuard's port to its old one until the mapping is idle for 180 s (conntrack's
+timeout)."""
 MAX_OBSERVED = 4
 """The most endpoints of one member that are learned from its own probes (peer-reflexive candidates)."""
 MAX_NONCES = 8
@@ -90,7 +91,7 @@ class PathProbes:
     def suspect_stale_mapping(self, member: bytes, now: float) -> None:
         """If the probes to this member get no answer, let the NAT forget their mapping."""
         if member in self._members:
-            self._members[member].rest_at = now + REST_AFTER
+            self._members[member].rest_at = now + STALE_MAPPING_AFTER
 
     def take_due(self, now: float) -> list[tuple[bytes, Endpoint]]:
         """The packets to send now, and where."""
@@ -100,7 +101,7 @@ class PathProbes:
                 continue
             target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_FRACTION), LONGEST_INTERVAL)
             if target.rest_at is not None and now >= target.rest_at:
-                target.next_at, target.rest_at = now + REST, None
+                target.next_at, target.rest_at = now + MAPPING_EXPIRY_PAUSE, None
             target.sent_at = now
             target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
             nonce = target.nonces[-1]

@@ -27,14 +27,14 @@ from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, WgPeer
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation, is_response_to
 from smeg.paths.view import View
 
 MEMBERS_TESTED = 3
 """The number of peers that get a test packet when a tunnel falls silent."""
 ANSWER_TIMEOUT = 0.8
 """Seconds without any answer after which UDP counts as blocked, on a fast link."""
-NEW_FOR = 3.0
+NEW_INTERFACE_SECONDS = 3.0
 """Seconds for which an interface is new. Only then does an unanswered first handshake mean that UDP is blocked: later
 it may be the other node that is new, and not ready yet."""
 TEST_ALL_ENDPOINTS_AFTER = 0.4
@@ -46,7 +46,7 @@ RETRY_INTERVAL = 8.0
 LONGEST_RETRY_INTERVAL = 600.0
 STABLE_AFTER = 60.0
 """Seconds after an answer from which the return to UDP counts as a success."""
-FOLLOW_UPS = (0.05, 0.2, 1.0)
+KEEPALIVE_DELAYS = (0.05, 0.2, 1.0)
 """Seconds from a test packet until each keepalive."""
 
 
@@ -86,7 +86,7 @@ class UdpTests:
         """The times of the keepalives that each tested member still has to get."""
 
     def opened(self, now: float) -> None:
-        self._new_until = now + NEW_FOR
+        self._new_until = now + NEW_INTERFACE_SECONDS
 
     def is_new(self, now: float) -> bool:
         """Whether the interface was just created, and no member has answered yet."""
@@ -181,7 +181,7 @@ class UdpTests:
 
     def sent_to(self, member: NodeKey, now: float) -> None:
         """A test packet was sent, so keepalives have to follow."""
-        self._follow_ups[member] = [now + delay for delay in FOLLOW_UPS]
+        self._follow_ups[member] = [now + delay for delay in KEEPALIVE_DELAYS]
 
     def _update_silent(self, silent: AbstractSet[bytes]) -> bool:
         """Track the silent tunnels. Returns whether a new one calls for a test, and none is in flight."""
@@ -207,7 +207,7 @@ class UdpTests:
 
     def receive(self, packet: bytes, now: float) -> NodeKey | None:
         """Handle a response to a test packet. Returns the member that has sent it."""
-        member = next((key for key, nonce in self._nonces.items() if answered(packet, nonce)), None)
+        member = next((key for key, nonce in self._nonces.items() if is_response_to(packet, nonce)), None)
         if member is not None:
             self._udp_works()
             self.last_answer_at = now

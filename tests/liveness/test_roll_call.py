@@ -13,7 +13,7 @@ from smeg.errors import RemoteError
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.liveness.refresh import EPOCH_BURST, GRACE, SILENT_EPOCHS, Refresh, read
+from smeg.liveness.roll_call import ANSWER_WINDOW, EPOCH_BURST, SILENT_EPOCHS, RollCall, read
 from smeg.model.membership.members import Ranks
 from smeg.model.timeouts import LATE_STEPS, MAX_SINGLE_DELAY
 from smeg.wire import PayloadKind, pack, unpack
@@ -39,7 +39,7 @@ from tests.liveness.liveness_bench import (
 # Bitmaps.
 
 
-def learned(known: Ranks, payload: bytes, into: Refresh) -> set[NodeKey]:
+def learned(known: Ranks, payload: bytes, into: RollCall) -> set[NodeKey]:
     epoch, tag, items = read(unpack(payload)[1])
     assert (epoch, tag) == (into.epoch, known.tag)
     return {key for _, bits in into.merge(tag, items) for key in into.keys(bits)}
@@ -122,7 +122,7 @@ def test_a_member_that_answers_again_is_excused_for_the_epochs_of_its_absence() 
     assert node.pruned == {LAST}
     node.receive(refresh(9, {6: [LAST]}))
     assert node.pruned == frozenset()
-    node.pass_time(GRACE + 0.1)
+    node.pass_time(ANSWER_WINDOW + 0.1)
     assert node.pruned == frozenset()
     run_epochs(node, (10, 11, 12), LAST)
     assert node.pruned == {LAST}, "three more are counted"

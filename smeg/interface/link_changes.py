@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.interface.descriptors import Watch
+from smeg.interface.descriptors import SetDescriptors
 from smeg.interface.interface import Interface
 from smeg.schedule import Schedule
 
@@ -10,8 +10,8 @@ CHECK_DELAY = 0.5
 """Seconds from a change that the kernel reports until it is checked, because more changes may follow."""
 
 
-class LinkWatch:
-    def __init__(self, interface: Interface, watch: Watch) -> None:
+class LinkChanges:
+    def __init__(self, interface: Interface, watch: SetDescriptors) -> None:
         self._interface = interface
         self._watch = watch
         self._check_at: float | None = None
@@ -20,14 +20,14 @@ class LinkWatch:
         """Listen for changes while there is an interface. Call this whenever the interface was created or removed."""
         self._watch(self._interface.descriptors)
 
-    def notice_changes(self, now: float) -> bool:
+    def read_notifications(self, now: float) -> bool:
         """Read the notifications, and schedule a check if another process has changed something. Returns whether so."""
         changed = self._interface.has_host_changed()
         if changed and self._check_at is None:
             self._check_at = now + CHECK_DELAY
         return changed
 
-    def poll_check_due(self, schedule: Schedule) -> bool:
+    def take_due_check(self, schedule: Schedule) -> bool:
         if not schedule.is_due(self._check_at):
             return False
         self._check_at = None

@@ -34,11 +34,11 @@ from smeg.replacing import replace
 def difference(
     present: InterfaceState, wanted: InterfaceState, configured: Mapping[bytes, Endpoint]
 ) -> tuple[Operation, ...]:
-    """The operations that turn `present` into `wanted`: see `plan`."""
-    return plan(InterfaceModel(present), wanted, configured)
+    """The operations that turn `present` into `wanted`: see `compute_operations`."""
+    return compute_operations(InterfaceModel(present), wanted, configured)
 
 
-def plan(
+def compute_operations(
     present: InterfaceModel,
     wanted: InterfaceState,
     configured: Mapping[bytes, Endpoint],

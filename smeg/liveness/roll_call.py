@@ -18,7 +18,7 @@ from smeg.rate_limits import TokenBucket
 from smeg.wire import PayloadKind, expect, pack
 
 SILENT_EPOCHS = 3
-GRACE = 2.0
+ANSWER_WINDOW = 2.0
 """Seconds after an epoch was seen in which its answers may still come; at most two intervals."""
 KEPT_EPOCHS = 6
 KEPT_LISTS = 4
@@ -35,7 +35,7 @@ EPOCHS_PER_INTERVAL = 2
 """The burst and the rate of the token bucket for epochs that others start. An honest leader starts one per interval."""
 MAX_BACKLOG = 64
 """Epochs that may be entered at once after this process was paused."""
-FIRST_EPOCH = 2**40
+MAX_FIRST_EPOCH = 2**40
 """The highest number that is accepted for the first epoch that a node learns of."""
 _EPOCH = struct.Struct(">Q")
 _HEAD = struct.Struct(">QB")
@@ -45,13 +45,13 @@ _RANK = 3
 """Bytes of a rank in a list of them."""
 
 
-class Refresh:
+class RollCall:
     """`interval` is the time between two epochs."""
 
     def __init__(self, own: NodeKey, interval: float) -> None:
         self._own = own
         self.interval = interval
-        self.grace = min(GRACE, 2 * interval)
+        self.grace = min(ANSWER_WINDOW, 2 * interval)
         self.batch_time = min(BATCH_TIME, interval / 8)
         self.epoch = 0
         self._checked = 0
@@ -109,7 +109,7 @@ class Refresh:
 
     def validate_epoch(self, epoch: int) -> None:
         """Raise `RemoteError` for an epoch that no honest member can be in."""
-        if epoch > (min(self.epoch + MAX_JUMP, MAX_EPOCH) if self.epoch else FIRST_EPOCH):
+        if epoch > (min(self.epoch + MAX_JUMP, MAX_EPOCH) if self.epoch else MAX_FIRST_EPOCH):
             raise RemoteError("malformed", "the epoch is out of range")
 
     def enter(self, epoch: int, now: float, on_behalf_of: Iterable[NodeKey] = ()) -> None:

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
 from smeg.interface.interface_model import InterfaceModel
-from smeg.interface.plan import batches, difference, plan
+from smeg.interface.operations import batches, compute_operations, difference
 from smeg.model.tunnels.interface import (
     DIRECT_MARK,
     AddAddress,
@@ -113,7 +113,7 @@ def test_an_interface_that_is_followed_through_several_plans_is_what_it_would_be
     followed = InterfaceModel(moments[0])
     for wanted in moments[1:]:
         read = followed.state()
-        operations = plan(followed, wanted, {})
+        operations = compute_operations(followed, wanted, {})
         assert operations == difference(read, wanted, {})
         followed.apply(operations)
         assert followed.state() == simulate(read, operations)
