@@ -48,7 +48,7 @@ class Since:
     """Older members are not asked to test this node's reachability: `smeg/local/connectivity/reachability.py`."""
     ROLES_AND_OBSERVERS: Final = 2
     """While a member is older, the roles in the certificates (peer or client) apply to everybody
-    (`smeg/model/membership/members.py`), and all observers of a member get its heartbeats (`has_release_1_member` in
+    (`smeg/model/membership/members.py`), and all observers of a member get its heartbeats (`has_v0_1_member` in
     `smeg/liveness/`)."""
     TCP: Final = 3
     """Older members are sent no packets of WireGuard over TCP: `smeg/paths/agreements/tcp_fallback.py`."""

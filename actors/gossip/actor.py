@@ -82,7 +82,7 @@ class GossipActor(Actor):
         self._key_queries = KeyQueries(self._resolver, self._random)
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
         self._addresses = OwnAddresses(self._own, self._address_book, self._random, runtime.now())
-        self._address_book.is_near = self._addresses.is_on_link
+        self._address_book.is_on_link = self._addresses.is_on_link
         self._interruptions = SuspendAndRoamingDetector(self._addresses.local, suspended_seconds())
         self._listen_problem: Problem | None = None
         """Why this actor does not listen at the configured address."""

@@ -101,7 +101,7 @@ class PeerSearch:
             return result
         if not reachable(event.endpoint):
             return DialResult.NO_ROUTE
-        return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_near(host) else result
+        return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_on_link(host) else result
 
     def act(self, outbox: Outbox, schedule: Schedule) -> Iterator[m.PeersDialled]:
         """Dial the peers if a round is due. Yields the results so far."""

@@ -318,7 +318,7 @@ class Node(Actor):
         return replies
 
     def _shut_down(self, problem: Problem | None, stays: m.Leftovers = m.Leftovers.NOTHING) -> None:
-        if stays is m.Leftovers.TUNNELS and self._factory.config.hooks.any_at_end:
+        if stays is m.Leftovers.TUNNELS and self._factory.config.hooks.has_down_commands:
             # These hooks have to run before the daemon ends, and they only run when the interfaces are removed.
             stays = m.Leftovers.NOTHING
         if self._stop is None:

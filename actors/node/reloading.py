@@ -29,7 +29,7 @@ from smeg.core import Message
 from smeg.edges.as_root.protected_files import read_accepted_domains, save_accepted_domains
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.errors import LocalError, Problem
-from smeg.model.per_mesh_config import without_mesh
+from smeg.model.per_mesh_config import unmatched_keys
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.problems.daemon import RELOAD_FAILED
 from smeg.replacing import replace
@@ -162,7 +162,7 @@ class ReloadHandler:
 
     def warn_of_unused(self) -> None:
         """Warn of settings for meshes that this node is not in. The name may be misspelt."""
-        for name in without_mesh(self._factory.config.routes.meshes, self._meshes.names()):
+        for name in unmatched_keys(self._factory.config.routes.meshes, self._meshes.names()):
             text = "the configuration has settings for a mesh that this node is not in"
             self._runtime.log("warning", text, mesh=name)
 

@@ -22,7 +22,7 @@ from smeg.commands.checking import range_error
 from smeg.commands.values import Constraints, ValueFormat
 from smeg.config.values import granted_prefix, label, normalised_text, tag
 from smeg.dns_labels import LABEL_RULE
-from smeg.documents.pasted_tokens import bare_token
+from smeg.documents.pasted_tokens import extract_token
 from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import is_code
@@ -112,7 +112,7 @@ def _prefix(text: str) -> str:
 
 
 def _invitation(text: str) -> str:
-    return text if is_code(text) else bare_token(text)
+    return text if is_code(text) else extract_token(text)
 
 
 INTEGER = FromText(notation.whole_number, "[0-9]{1,9}")
@@ -124,7 +124,7 @@ Alias = Annotated[str, FromText(_alias)]
 """A label, or an empty string."""
 Name = Annotated[str, Field(min_length=1, max_length=128), AfterValidator(lambda text: text.strip() or text)]
 """A mesh or a node: its name, its id, or a unique prefix of its id."""
-Token = Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(bare_token)]
+Token = Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(extract_token)]
 """A join token. Text that was pasted around it is removed."""
 MeshInPath = Annotated[
     Name, Path(description="The mesh: its name, its id or a unique beginning of the id.", examples=["paris"])

@@ -23,7 +23,7 @@ from smeg.default_paths import control_socket, default_folders
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Hook, HookPolicy, Hooks
-from smeg.model.per_mesh_config import of_mesh
+from smeg.model.per_mesh_config import entry_for_mesh
 from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import LocalShares
@@ -100,7 +100,7 @@ class Config(FileConfig):
         that applies to several meshes is dropped, so that a mesh that is joined later cannot take it over."""
         claimants: dict[str, set[str]] = {}
         for mesh, name in meshes.items():
-            for domain in (of_mesh(self.meshes, mesh, name) or {}).get("accept_names", self.accept_names):
+            for domain in (entry_for_mesh(self.meshes, mesh, name) or {}).get("accept_names", self.accept_names):
                 claimants.setdefault(domain, set()).add(mesh)
         return {domain: min(ids) for domain, ids in claimants.items() if len(ids) == 1}
 
@@ -110,7 +110,7 @@ class Config(FileConfig):
 
     def for_mesh(self, mesh: str, name: str) -> Config:
         """The configuration with the overrides for the mesh that has this id and name."""
-        return replace(self, **of_mesh(self.meshes, mesh, name) or {})
+        return replace(self, **entry_for_mesh(self.meshes, mesh, name) or {})
 
     @property
     def hooks(self) -> HookPolicy:

@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from smeg.config.keys import MESHES
 from smeg.config.predecessor import EXIT_WARNING
 from smeg.config.reading import read
-from smeg.model.per_mesh_config import without_mesh
+from smeg.model.per_mesh_config import unmatched_keys
 
 
 def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
@@ -28,7 +28,7 @@ def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
         if parsed.values.get(field) and not parsed.values.get("exit_use"):
             warnings.append((parsed.lines[name], f"{name}: has no effect without exitUse"))
     if meshes is not None:
-        for name in without_mesh(parsed.meshes, meshes):
+        for name in unmatched_keys(parsed.meshes, meshes):
             warning = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes)}"
             warnings.append((parsed.mesh_lines[name], f"{warning}; the settings will apply if it joins one"))
     return [f"{source}:{line}: {warning}" for line, warning in sorted(warnings)]

@@ -18,7 +18,7 @@ from unicodedata import normalize
 from smeg import dns_labels, notation
 from smeg.default_paths import control_socket
 from smeg.domains import external_domain
-from smeg.model.host_setup.hooks import Command, command
+from smeg.model.host_setup.hooks import Command, parse_command
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.notation import short_repr
 from smeg.text_decoding import one_line_problem
@@ -332,7 +332,7 @@ def _with_address_and_port(found: PublicEndpoint, value: str | None) -> PublicEn
 
 
 def hook(value: str | None) -> Command:
-    return command(text_line(value))
+    return parse_command(text_line(value))
 
 
 def power_of_two(high: int) -> Check:

@@ -19,7 +19,7 @@ from smeg.config.keys import KEYS, MESHES
 from smeg.config.reading import ParsedFile, read
 from smeg.config.values import hook
 from smeg.documents.keys import Secret
-from smeg.documents.pasted_tokens import HEAD
+from smeg.documents.pasted_tokens import TOKEN_PREFIX
 from smeg.errors import LocalError
 from smeg.replacing import replace
 from smeg.text_decoding import one_line_problem
@@ -96,7 +96,7 @@ def _closest_variable(variable: str, value: str, known: list[str]) -> str:
     for each, name in by_normalised.items():
         if len(each) == len(normalised) and (sum(map(ne, each, normalised)) == 1 or sorted(each) == sorted(normalised)):
             return name
-    if HEAD in value:
+    if TOKEN_PREFIX in value:
         return TOKEN_VARIABLE
     return "SMEG_TOKEN_FILE" if "TOKEN" in normalised and value.startswith("/") else ""
 

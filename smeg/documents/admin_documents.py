@@ -24,13 +24,13 @@ from smeg.documents.remove_keys import (
     cancellation_key,
     confirmation_key,
     expired_tokens_key,
-    forgetting_key,
+    forgotten_records_key,
     history_list_key,
-    lasting_key,
+    per_admin_key,
 )
 from smeg.documents.removes import (
     AdminChange,
-    InviteEnd,
+    InviteRevocation,
     NodeEviction,
     Revocation,
     admin_fields,
@@ -38,7 +38,7 @@ from smeg.documents.removes import (
     key_prefixes,
 )
 from smeg.documents.signing import Document, Kind, encode, seal
-from smeg.documents.token_facts import PERIOD_SECONDS, TokenSummary, token_fields
+from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, token_fields
 
 
 def root_certificate(root: Secret) -> Document:
@@ -108,12 +108,12 @@ def seal_lasting(
     its revocation of the invitation and its list of staying nodes."""
     subject = eviction.subject
     invite = eviction.invite
-    fields = admin_fields(lasting_key(subject, invite, node_key(seed)), eviction.serial, by, staying)
+    fields = admin_fields(per_admin_key(subject, invite, node_key(seed)), eviction.serial, by, staying)
     fields |= invite_fields(invite, closed)
     return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
 
 
-def seal_invite_end(
+def seal_invite_revocation(
     mesh: str,
     invite: bytes,
     by: Document,
@@ -124,7 +124,7 @@ def seal_invite_end(
 ) -> Document:
     """Revoke the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
     subject = cancellation_key(invite)
-    fields = admin_fields(lasting_key(subject, invite, node_key(seed)), at, by, key_prefixes(staying))
+    fields = admin_fields(per_admin_key(subject, invite, node_key(seed)), at, by, key_prefixes(staying))
     fields |= invite_fields(invite, closed=True) | token_fields(token)
     return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
 
@@ -134,21 +134,21 @@ def seal_expired_tokens(
 ) -> Document:
     """Sign an `ExpiredTokens`. `in_use` has at most `MAX_LIST_ENTRIES` entries."""
     subject = expired_tokens_key(by.hash, (before - 1) // PERIOD_SECONDS)
-    fields = admin_fields(lasting_key(subject, b"", node_key(seed)), serial, by, in_use)
+    fields = admin_fields(per_admin_key(subject, b"", node_key(seed)), serial, by, in_use)
     return seal(Kind.REMOVE, mesh, {"expired": before, "evicted": encode(subject), "at": at, **fields}, seed)
 
 
-def seal_forgetting(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
+def seal_forgotten_records(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
     """Remove the dead nodes with these records (`ForgottenRecords`), at most `MAX_LIST_ENTRIES`."""
     listed = {record.hash[:PREFIX_BYTES] for record in records}
-    subject = forgetting_key(listed)
-    fields = admin_fields(lasting_key(subject, b"", node_key(seed)), at, by, listed)
+    subject = forgotten_records_key(listed)
+    fields = admin_fields(per_admin_key(subject, b"", node_key(seed)), at, by, listed)
     return seal(Kind.REMOVE, mesh, {"forgets": True, "evicted": encode(subject), "at": at, **fields}, seed)
 
 
 def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
     """Whether the invitation had already expired when it was revoked."""
-    return isinstance(revocation, InviteEnd) and revocation.at >= invite.deadline
+    return isinstance(revocation, InviteRevocation) and revocation.at >= invite.deadline
 
 
 def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:

@@ -20,7 +20,7 @@ from smeg.problems.routes import ANNEX_TOO_LARGE
 MAX_LABEL_BYTES = 160
 MAX_ANNEXES = 1024
 """Labels of one node, withdrawn ones included."""
-MAX_AHEAD = 2**31
+MAX_COUNTER_LEAD = 2**31
 """How far an annex's counter may exceed the record's, so that the next record's counter step is still allowed."""
 
 

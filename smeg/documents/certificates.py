@@ -24,7 +24,7 @@ from smeg.errors import RemoteError
 MAX_SERIAL = 2**53 - 1
 MAX_TIME = 2**40
 """The upper bound for timestamps in input, in seconds since 1970."""
-TERM = 365 * 24 * 3600
+CERTIFICATE_LIFETIME = 365 * 24 * 3600
 """The lifetime of a node certificate, in seconds. An admin's daemon renews it at half-life."""
 EVERYWHERE = (IPv6Network("::/0"),)
 

@@ -12,9 +12,9 @@ from math import ceil
 
 from smeg.text_decoding import with_straight_quotes
 
-HEAD = "smeg1."
+TOKEN_PREFIX = "smeg1."
 SEPARATOR = " "
-OVERHEAD = 8
+HEADER_BYTES = 8
 """Bytes before the content: its length and its checksum."""
 _INVISIBLE = re.compile("\x1b\\[[0-9;?]*[A-Za-z~]|[\xad\u200b-\u200f\u2060\ufeff]")
 """Escape sequences that terminals put around pasted text, and characters without a width."""
@@ -31,7 +31,7 @@ def normalise_pasted(text: str) -> str:
     return with_straight_quotes(_INVISIBLE.sub("", text)).translate(_DASHES)
 
 
-def bare_token(text: str) -> str:
+def extract_token(text: str) -> str:
     """The token in a text, without anything around it. If there is no whole one, the part that looks most like a token.
     Several different tokens are joined by `SEPARATOR`, so that the caller can reject the text."""
     text = normalise_pasted(text)
@@ -44,9 +44,9 @@ def bare_token(text: str) -> str:
     joined = "".join(words)
     word_ends = set(accumulate(map(len, words)))
     complete_tokens: dict[str, None] = {}
-    for candidate in re.finditer(re.escape(HEAD), joined):
+    for candidate in re.finditer(re.escape(TOKEN_PREFIX), joined):
         start = candidate.start()
-        length = token_length(joined[start : start + len(HEAD) + 4])
+        length = token_length(joined[start : start + len(TOKEN_PREFIX) + 4])
         # A token has to end where a word ends. Otherwise the surplus letters may be damage.
         if length is not None and start + length in word_ends:
             complete_tokens[joined[start : start + length]] = None
@@ -69,8 +69,8 @@ def _decoded_token(coded: str) -> str:
 
 def token_length(token: str) -> int | None:
     """The length of a token in characters, according to its length field. None if that field is incomplete."""
-    first_group = token[len(HEAD) : len(HEAD) + 4]
-    if not token.startswith(HEAD) or re.fullmatch(r"[A-Za-z0-9_-]{4}", first_group) is None:
+    first_group = token[len(TOKEN_PREFIX) : len(TOKEN_PREFIX) + 4]
+    if not token.startswith(TOKEN_PREFIX) or re.fullmatch(r"[A-Za-z0-9_-]{4}", first_group) is None:
         return None
     content_bytes = int.from_bytes(urlsafe_b64decode(first_group)[:2], "big")
-    return len(HEAD) + ceil((OVERHEAD + content_bytes) * 4 / 3)
+    return len(TOKEN_PREFIX) + ceil((HEADER_BYTES + content_bytes) * 4 / 3)

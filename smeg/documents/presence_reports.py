@@ -13,16 +13,16 @@ from msgspec import Struct, field
 from smeg.documents.keys import from_base64
 
 DAY = 24 * 3600
-MAX_NAMED_UP = 4
+MAX_ONLINE_ENTRIES = 4
 """Online members in a report."""
-MAX_NAMED = 12
+MAX_REPORT_ENTRIES = 12
 """All members in a report, including offline ones."""
 KEY_PREFIX_BYTES = 8
 MAX_DAY = 2**16 - 1
 """A day in the year 2149. Only a wrong clock shows a later one."""
 _DAYS = struct.Struct(">HH")
 _NAMED = struct.Struct(f">{KEY_PREFIX_BYTES}sH")
-MAX_PACKED = _DAYS.size + MAX_NAMED * _NAMED.size
+MAX_PACKED = _DAYS.size + MAX_REPORT_ENTRIES * _NAMED.size
 
 
 class PresenceReport(Struct, frozen=True):
@@ -32,7 +32,7 @@ class PresenceReport(Struct, frozen=True):
     """The day since which the node has been up, apart from short interruptions."""
     seen: dict[bytes, int] = field(default_factory=dict)
     """By key prefix: the day on which the node last saw a member. It covers the node's successors in key order, until
-    `MAX_NAMED_UP` of them are up. If the mesh has fewer, the node lists itself last. May be empty."""
+    `MAX_ONLINE_ENTRIES` of them are up. If the mesh has fewer, the node lists itself last. May be empty."""
 
     def packed(self) -> bytes:
         seen = (_NAMED.pack(prefix, min(day, MAX_DAY)) for prefix, day in self.seen.items())

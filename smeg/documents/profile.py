@@ -147,14 +147,14 @@ def _printable_everywhere(description: str) -> str:
     )
 
 
-BLANK = NodeProfile()
+EMPTY_PROFILE = NodeProfile()
 """The empty profile. Thousands of records share it."""
 
 
 def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     """Read the profile in the fields of a record. Other fields are ignored. Raises `ValueError`."""
     if not any(name in fields for name in FIELDS):
-        return BLANK
+        return EMPTY_PROFILE
     alias = fields.get("alias", "")
     description = fields.get("description", "")
     if not isinstance(alias, str):

@@ -23,18 +23,18 @@ from smeg.documents.certificates import MAX_TIME, FormerKey, Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, parse_endpoint
 from smeg.documents.keys import NodeKey, Secret, from_base64
 from smeg.documents.presence_reports import DAY, presence_report_in
-from smeg.documents.profile import BLANK, NodeProfile, read_profile
+from smeg.documents.profile import EMPTY_PROFILE, NodeProfile, read_profile
 from smeg.documents.signing import Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
 from smeg.gossip_versions import MAX_VERSION, VERSION, Since
 
 MAX_COUNTER = 2**53 - 1
-MAX_STEP = 2**32
+MAX_COUNTER_STEP = 2**32
 """The largest step of a counter in one update. No honest node makes a larger one."""
 MAX_RECORD_BYTES = 4096
 MAX_VIA = 40
 """Peers in `Record.via`."""
-MAX_NAMESAKES = 8
+MAX_EARLIER_HOLDERS = 8
 """Members in `Record.earlier_holders`."""
 MAX_LIST_ENTRIES = 4000
 """Entries in any list that an admin signs, such as the nodes that stay after an eviction."""
@@ -44,9 +44,9 @@ MAX_PARTS = 16
 """The most documents into which one admin list, admin change or setting is split."""
 PREFIX_BYTES = 8
 """The length of the key or hash prefixes in the lists that admins sign."""
-RECORD_TERM_SECONDS = DAY
+EPHEMERAL_LEASE_SECONDS = DAY
 """The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.ends`."""
-NOBODY = NodeKey(b"")
+NO_SPONSOR = NodeKey(b"")
 _PROGRAM_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
 
 
@@ -70,7 +70,7 @@ class Record(Struct, frozen=True):
     the client keeps direct tunnels."""
     floor: int = 0
     """Annexes of this node with a lower counter are void."""
-    profile: NodeProfile = BLANK
+    profile: NodeProfile = EMPTY_PROFILE
     protocol: int = 1
     """The version of gossip that the node understands: see `smeg/gossip_versions.py`."""
     client: str = ""
@@ -137,7 +137,7 @@ class CertifiedNode:
     """The former WireGuard key, if the node has replaced it."""
     admitted_at: int = 0
     """The time of the countersignature, or else the serial number. In seconds since 1970."""
-    sponsor: NodeKey = NOBODY
+    sponsor: NodeKey = NO_SPONSOR
     """The nearest countersigner in its chain that is not ephemeral, as far as the certificates tell."""
 
     @property
@@ -234,7 +234,7 @@ class OwnRecord(Struct, frozen=True):
     collision: int = 0
     via: tuple[NodeKey, ...] = ()
     floor: int = 0
-    profile: NodeProfile = BLANK
+    profile: NodeProfile = EMPTY_PROFILE
     protocol: int = VERSION
     client: str = ""
     extra: Mapping[str, str] = {}
@@ -309,7 +309,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         profile=_profile(fields),
         protocol=protocol,
         client=fields.text("client", MAX_CLIENT_REASON, default=""),
-        earlier_holders=fields.node_keys("namesakes", MAX_NAMESAKES),
+        earlier_holders=fields.node_keys("namesakes", MAX_EARLIER_HOLDERS),
         presence_report=presence_report_in(fields.unchecked("attendance")),
         relays=fields.integer("relays", 0, 1, default=1) == 1,
         ends=_end(fields.unchecked("ends")),

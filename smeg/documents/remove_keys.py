@@ -16,18 +16,18 @@ HISTORY_LISTS = 16
 """Lists of history entries that an admin keeps. Each has at most `MAX_LIST_ENTRIES` entries."""
 
 
-def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
+def per_admin_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
     """A key per subject and admin `by`, so that no other admin can replace the document. `invite` is the hash of the
     invitation that the document revokes, or empty."""
     return _derive_key("smeg-evict", subject + by + invite)
 
 
 def cancellation_key(invite: bytes) -> NodeKey:
-    """The subject of an `InviteEnd`."""
+    """The subject of an `InviteRevocation`."""
     return _derive_key("smeg-cancel", invite)
 
 
-def forgetting_key(records: Iterable[bytes]) -> NodeKey:
+def forgotten_records_key(records: Iterable[bytes]) -> NodeKey:
     """The subject of a `ForgottenRecords`. It depends on the list, so no other list replaces it."""
     return _derive_key("smeg-forget", b"".join(sorted(records)))
 

@@ -4,13 +4,13 @@
 |---|---|---|
 | `Leave` | A node leaves. | that of the node |
 | `NodeEviction` | An admin evicts a node. | that of the node |
-| `PermanentEviction` | A permanent copy, which no later eviction replaces. | `lasting_key` |
-| `InviteEnd` | An invitation is cancelled or has expired. | `lasting_key` |
-| `ExpiredTokens` | Of my tokens that expired before this time, only these still have users. | `lasting_key` |
+| `PermanentEviction` | A permanent copy, which no later eviction replaces. | `per_admin_key` |
+| `InviteRevocation` | An invitation is cancelled or has expired. | `per_admin_key` |
+| `ExpiredTokens` | Of my tokens that expired before this time, only these still have users. | `per_admin_key` |
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
 | `Confirmation` | These members stay even if their invitations are overused. | `confirmation_key` |
-| `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_key` |
-| `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `lasting_key` |
+| `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `per_admin_key` |
+| `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `per_admin_key` |
 | `HistoryList` | These entries belong to the audit log of the mesh. | `history_list_key` |
 
 They share one format so that release 0.1, which knows only the first two, still stores and forwards the others: it
@@ -35,13 +35,13 @@ from smeg.documents.remove_keys import (
     cancellation_key,
     confirmation_key,
     expired_tokens_key,
-    forgetting_key,
+    forgotten_records_key,
     history_list_keys,
-    lasting_key,
+    per_admin_key,
     setting_key,
 )
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
-from smeg.documents.token_facts import PERIOD_SECONDS, TokenSummary, read_token_summary
+from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, read_token_summary
 from smeg.documents.version_vectors import CausalContext, read_causal_context
 from smeg.errors import RemoteError
 
@@ -94,7 +94,7 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
     subject: NodeKey
     """The evicted node. In other documents than evictions, a key that no node should have."""
     token: TokenSummary | None = None
-    """For a token's tags and its `InviteEnd`: the token with which the document is garbage-collected."""
+    """For a token's tags and its `InviteRevocation`: the token with which the document is garbage-collected."""
 
     @property
     def order(self) -> tuple[int, int, bytes]:
@@ -109,7 +109,7 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
 
 
 class Revocation(AdminDocument, frozen=True, kw_only=True):
-    """An eviction or an `InviteEnd`. Both revoke an invitation, and list the nodes that stay nevertheless."""
+    """An eviction or an `InviteRevocation`. Both revoke an invitation, and list the nodes that stay nevertheless."""
 
     invite: bytes
     """Hash of the invitation. Empty if an evicted node had joined without one."""
@@ -119,7 +119,7 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
     """Whether all other users of the invitation lose their membership. Release 0.1 ignores this."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        return self.node if self.subject == self.node else lasting_key(self.subject, self.invite, signer)
+        return self.node if self.subject == self.node else per_admin_key(self.subject, self.invite, signer)
 
     def keeps(self, node: NodeKey) -> bool:
         return node[:PREFIX_BYTES] in self.staying
@@ -149,7 +149,7 @@ class PermanentEviction(NodeEviction, frozen=True, kw_only=True):
     """A permanent copy of an eviction, under a derived key. The key of a node holds only its latest eviction."""
 
 
-class InviteEnd(Revocation, frozen=True, kw_only=True):
+class InviteRevocation(Revocation, frozen=True, kw_only=True):
     """An admin has cancelled an invitation, or it has expired."""
 
 
@@ -166,7 +166,7 @@ class ExpiredTokens(AdminDocument, frozen=True, kw_only=True):
         return (self.before - 1) // PERIOD_SECONDS
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        return lasting_key(self.subject, b"", signer)
+        return per_admin_key(self.subject, b"", signer)
 
 
 class SettingPart(AdminDocument, frozen=True, kw_only=True):
@@ -182,13 +182,13 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
         return hash(self.document)
 
     @property
-    def made_at(self) -> int:
+    def original_at(self) -> int:
         """When the admin made the change. For a re-signed copy, this is the time of the original."""
         original = self.causal_context.original if self.causal_context is not None else None
         return original.at if original is not None else self.at
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        return lasting_key(self.subject, b"", signer)
+        return per_admin_key(self.subject, b"", signer)
 
 
 class AdminChange(AdminDocument, frozen=True, kw_only=True):
@@ -219,7 +219,7 @@ class ForgottenRecords(AdminDocument, frozen=True, kw_only=True):
     """The first 8 bytes of the hashes of the records."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        return lasting_key(self.subject, b"", signer)
+        return per_admin_key(self.subject, b"", signer)
 
 
 class HistoryList(AdminDocument, frozen=True, kw_only=True):
@@ -351,8 +351,12 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     base["token"] = read_token_summary(fields.unchecked("token"))
     if eviction.invite:
         is_end = eviction.subject == cancellation_key(eviction.invite)
-        return InviteEnd(**base, invite=eviction.invite, staying=listed, closed=eviction.closed) if is_end else eviction
-    if "forgets" in fields and eviction.subject == forgetting_key(listed):
+        return (
+            InviteRevocation(**base, invite=eviction.invite, staying=listed, closed=eviction.closed)
+            if is_end
+            else eviction
+        )
+    if "forgets" in fields and eviction.subject == forgotten_records_key(listed):
         return ForgottenRecords(**base, records=listed)
     try:
         setting = fields.text("setting", MAX_SETTING, default="")

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 
 from smeg.documents.keys import Secret, node_key
 from smeg.documents.records import MAX_PARTS
-from smeg.documents.remove_keys import lasting_key, setting_key
+from smeg.documents.remove_keys import per_admin_key, setting_key
 from smeg.documents.removes import AdminDocument, SettingPart, admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
-from smeg.documents.token_facts import TokenSummary, token_fields
+from smeg.documents.token_summary import TokenSummary, token_fields
 from smeg.documents.version_vectors import CausalContext, causal_context_as_json
 
 PART_BYTES = 5400
@@ -42,7 +42,7 @@ class Setting:
     """The version vectors. None if release 1.2 has signed it."""
     key: bytes = b""
     """The key of its first document in the replica."""
-    made_at: int = 0
+    original_at: int = 0
     """Like `at`, but for a re-signed copy the time of its original."""
 
 
@@ -64,7 +64,7 @@ def seal_setting(
     for part, chunk in enumerate(chunks):
         subject = setting_key(name, version, part)
         fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
-        fields |= {"evicted": encode(subject), **admin_fields(lasting_key(subject, b"", node_key(seed)), version, by)}
+        fields |= {"evicted": encode(subject), **admin_fields(per_admin_key(subject, b"", node_key(seed)), version, by)}
         fields |= {"lineage": causal_context_as_json(causal_context)} if causal_context is not None else {}
         documents.append(seal(Kind.REMOVE, mesh, fields | token_fields(token), seed))
     return documents
@@ -82,13 +82,15 @@ def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
             parts.sort(key=lambda part: part.part)
             value = b"".join(part.value for part in parts)
             first = parts[0]
-            setting = Setting(name, version, value, by, at, first.hash, first.causal_context, first.node, first.made_at)
+            setting = Setting(
+                name, version, value, by, at, first.hash, first.causal_context, first.node, first.original_at
+            )
             by_name[name].append(setting)
     for settings in by_name.values():
         settings.sort(key=lambda setting: (setting.version, setting.tie_break), reverse=True)
     return dict(by_name)
 
 
-def newest(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
+def highest_versions(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
     """The highest version of each setting, which is the one that release 1.2 uses."""
     return {name: settings[0] for name, settings in versions(documents).items()}

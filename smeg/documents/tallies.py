@@ -40,7 +40,7 @@ class Tally(NamedTuple):
     before: int
     """In seconds since 1970."""
     counts: Mapping[bytes, Count]
-    """By `account`."""
+    """By `count_key`."""
 
     def pack(self) -> bytes:
         entries = (_ENTRY.pack(key, min(uses, _MAX_USES), day) for key, (uses, day) in sorted(self.counts.items()))
@@ -61,13 +61,13 @@ def last_day(deadline: int) -> int:
     return min(deadline // DAY, LAST_DAY)
 
 
-def account(certified: CertifiedNode) -> bytes:
+def count_key(certified: CertifiedNode) -> bytes:
     """The key of a node's count: the prefix of its invitation's hash, and the group of its sponsor."""
     invite = (certified.joined_with or b"")[:INVITE_PREFIX_BYTES]
     return invite + bytes([int.from_bytes(certified.sponsor[:1]) % SPONSOR_GROUPS])
 
 
-def uses_by_account(
+def uses_by_count_key(
     credentials: Iterable[CertifiedNode], tallies: Collection[Tally], before: float = float("inf")
 ) -> dict[bytes, int]:
     """The number of nodes admitted before a time. Each tally, plus the later credentials, is a lower bound."""
@@ -77,7 +77,7 @@ def uses_by_account(
             first_admissions.setdefault((certified.joined_with, certified.node), certified)
     times: defaultdict[bytes, list[int]] = defaultdict(list)
     for certified in first_admissions.values():
-        times[account(certified)].append(certified.admitted_at)
+        times[count_key(certified)].append(certified.admitted_at)
     uses = {key: len(of_account) for key, of_account in times.items()}
     for tally in tallies:
         for key, count in tally.counts.items():
@@ -89,6 +89,6 @@ def uses_by_account(
 def uses_by_invite(credentials: Iterable[CertifiedNode], tallies: Collection[Tally]) -> Counter[bytes]:
     """By the first `INVITE_PREFIX_BYTES` of each invitation's hash."""
     uses: Counter[bytes] = Counter()
-    for key, count in uses_by_account(credentials, tallies).items():
+    for key, count in uses_by_count_key(credentials, tallies).items():
         uses[key[:INVITE_PREFIX_BYTES]] += count
     return uses

@@ -20,7 +20,7 @@ from smeg.documents.certificates import AdminCertificate, InviteCertificate, rea
 from smeg.documents.code_endpoints import gossip_endpoints
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, parse_endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
-from smeg.documents.pasted_tokens import HEAD, OVERHEAD, SEPARATOR, bare_token, token_length
+from smeg.documents.pasted_tokens import HEADER_BYTES, SEPARATOR, TOKEN_PREFIX, extract_token, token_length
 from smeg.documents.signing import Document, read
 from smeg.errors import LocalError, RemoteError
 from smeg.replacing import replace
@@ -97,7 +97,7 @@ def write_token(
         }
     )
     head = len(content).to_bytes(2, "big") + _checksum(content)
-    return Secret((HEAD + base64(head + content)).encode())
+    return Secret((TOKEN_PREFIX + base64(head + content)).encode())
 
 
 def _checksum(content: bytes) -> bytes:
@@ -110,7 +110,7 @@ def read_token(text: str, given_at: str = "") -> Token:
     `given_at` is the endpoint of the machine that gave out the token for a short code. This machine is the first
     contact.
     """
-    content = _content(bare_token(text))
+    content = _content(extract_token(text))
     try:
         fields = parse_json(content)
         contacts = tuple(_contact(entry) for entry in fields["dial"][:MAX_CONTACTS])
@@ -158,19 +158,21 @@ def _content(text: str) -> bytes:
     """The JSON in a token, as bytes. Raises `LocalError`, with a code for each kind of damage."""
     if not text:
         raise LocalError("token-empty", "no token was given", "paste the whole line that `smeg-cli invite` printed")
-    if not text.startswith(HEAD):
+    if not text.startswith(TOKEN_PREFIX):
         if re.match(r"smeg\d+\.", text):
             raise LocalError(
                 "token-newer", "this token is from another version of smegmesh", "upgrade smegmesh, then try again"
             )
-        raise LocalError("token-damaged", f"this is not a token: a token begins with {HEAD!r}", "copy the whole line")
+        raise LocalError(
+            "token-damaged", f"this is not a token: a token begins with {TOKEN_PREFIX!r}", "copy the whole line"
+        )
     if SEPARATOR in text:
         raise LocalError("token-damaged", "this text has two or more different tokens", "keep only the one to use")
     if len(text) > MAX_TOKEN_CHARACTERS:
         raise LocalError(
             "token-damaged", f"this is too long to be a token ({len(text)} characters)", "copy only that one line"
         )
-    encoded = text[len(HEAD) :]
+    encoded = text[len(TOKEN_PREFIX) :]
     if foreign := re.search(r"[^A-Za-z0-9_-]", encoded):
         message = f"this token contains {foreign[0]!r}, which cannot be in a token"
         raise LocalError("token-damaged", message, "copy it again, exactly")
@@ -180,8 +182,8 @@ def _content(text: str) -> bytes:
     if expected is None or len(text) < expected:
         lengths = f": {len(text)} of {expected} characters" if expected is not None else ""
         raise LocalError("token-cut", f"this token is cut short{lengths}", "copy all of it")
-    checksum = decoded[OVERHEAD - CHECKSUM_BYTES : OVERHEAD]
-    content = decoded[OVERHEAD:]
+    checksum = decoded[HEADER_BYTES - CHECKSUM_BYTES : HEADER_BYTES]
+    content = decoded[HEADER_BYTES:]
     if len(text) > expected or base64(decoded) != encoded or _checksum(content) != checksum:
         raise LocalError("token-altered", "this token is damaged: its checksum is wrong", "copy it again, exactly")
     return content

@@ -186,7 +186,7 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
 def _with_exits(mesh: _Mesh) -> MeshOnHost:
     exits = (mesh.members[key] for key in mesh.exits if key in mesh.members)
     if mesh.on_host.exit_devices and any(each.record.protocol < Since.DEVICE_NUMBERS for each in exits):
-        return replace(mesh.on_host, has_older_exit=True)
+        return replace(mesh.on_host, has_legacy_exit=True)
     return mesh.on_host
 
 
@@ -212,13 +212,13 @@ def _with_phones(mesh: MeshOnHost, clients: Collection[Device], routing: m.Route
         return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
     has_legacy_config = any(client.details is None for client in clients)
     if has_legacy_config or mesh.address is None:
-        mesh = replace(mesh, device_network=ipv4.static_client_network(mesh.id))
+        mesh = replace(mesh, device_network=ipv4.exported_device_network(mesh.id))
     else:
         mesh = replace(mesh, device_network=ipv4.last_quarter(mesh.address.network))
     if routing is None:
         return mesh
     routed_devices = map(ipv4.unmapped, sorted(routing.device_ipv4.values()))
-    return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.older_ipv4)
+    return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.legacy_ipv4)
 
 
 def _mesh_of(part: IPv6Network) -> IPv6Network:

@@ -350,7 +350,7 @@ def _translate_sources(layout: Layout) -> Chains:
 def _skip_device_nat(mesh: MeshOnHost) -> str:
     """Skip masquerading for devices: an exit node in the same mesh knows them, and applies the access rules."""
     rule = f'saddr @exit_devices iifname "{mesh.interface}" oifname "{mesh.interface}" accept'
-    return f"{only(6)} {rule}" if mesh.has_older_exit else rule
+    return f"{only(6)} {rule}" if mesh.has_legacy_exit else rule
 
 
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:

@@ -28,9 +28,9 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.addressing.ipv4 import static_client_network
+from smeg.model.addressing.ipv4 import exported_device_network
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.enforced_rules import FallbackPolicy, differ_only_in_reports, not_enforced
+from smeg.model.settings.enforced_rules import FallbackPolicy, differ_only_in_reports, enforcement_problems
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
@@ -142,7 +142,7 @@ class Rules(Scheduled):
                 yield m.RulesEnforced(mesh.id, *mesh.enforced[:2])
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
-        return {mesh.id: not_enforced(*mesh.enforced) for mesh in self._meshes.values()}
+        return {mesh.id: enforcement_problems(*mesh.enforced) for mesh in self._meshes.values()}
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         if mesh_id not in self._meshes:
@@ -199,7 +199,7 @@ class Rules(Scheduled):
         if mesh.named is None or mesh.named.signed != signed:
             mesh.named = NamedMembers(signed, self._own)
         entities = mesh.named.relevant(mesh.entities.of_members, mesh.entities.others)
-        networks = overlay_prefix(mesh.id), mesh.facts.network, static_client_network(mesh.id)
+        networks = overlay_prefix(mesh.id), mesh.facts.network, exported_device_network(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks
             access, mesh.networks = signed.access(entities), networks

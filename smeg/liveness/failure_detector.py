@@ -195,7 +195,7 @@ class FailureDetector:
             if not members.rings.is_peer(key):
                 if self._budget.try_spend(Cost.HOST_PROBE, now, is_essential=False):
                     out.append(m.HostProbeNeeded(self._recipients.mesh, key))
-            elif self._probes.needs_alert(key, read_until) and not members.has_release_1_member:
+            elif self._probes.needs_alert(key, read_until) and not members.has_v0_1_member:
                 milliseconds = round(1000 * self._probes.monitored[key].silence(read_until)).to_bytes(4, "big")
                 out += self._send_to_observers(key, pack(PayloadKind.MISSED, [key, milliseconds]))
         return out

@@ -74,7 +74,7 @@ class HeartbeatSchedule:
         The clients of this peer are left to `take_client_turn`."""
         self._note_contents((digests, ceil(lag)), now)
         # Observers that run release 0.1 expect every heartbeat.
-        is_quiet = now > self._to_all_until and not self._recipients.members.has_release_1_member
+        is_quiet = now > self._to_all_until and not self._recipients.members.has_v0_1_member
         planned = max(now, self.next_at or now)
         planned += self._shift(planned)
         self.next_at = planned + (METERED_INTERVAL if is_quiet and self._recipients.is_metered else HEARTBEAT_INTERVAL)

@@ -97,7 +97,7 @@ class Probes:
         return per_member * max(0, len(self.monitored) - FEW_MONITORED)
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
-        if members.has_release_1_member or not (members.rings.is_peer(self._own) and members.rings.is_peer(key)):
+        if members.has_v0_1_member or not (members.rings.is_peer(self._own) and members.rings.is_peer(key)):
             return True
         return self._own in members.rings.observers(key, self._states.offline)[:PRIMARY_OBSERVERS]
 

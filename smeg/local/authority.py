@@ -22,8 +22,8 @@ from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import mesh_id
 from smeg.documents.admin_documents import root_certificate
 from smeg.documents.certificates import (
+    CERTIFICATE_LIFETIME,
     EVERYWHERE,
-    TERM,
     AdminCertificate,
     Grant,
     Role,
@@ -199,7 +199,9 @@ class Authority:
         grant = Grant(role, prefixes, arguments.get("exit", False), expires, arguments.get("ephemeral", False))
         token_key = new_secret(self._entropy)
         deadline = min(self._wall() + lifetime, expires)
-        invite = new_invite(admin.document, seed, node_key(token_key), self._wall(), uses, deadline, grant, TERM)
+        invite = new_invite(
+            admin.document, seed, node_key(token_key), self._wall(), uses, deadline, grant, CERTIFICATE_LIFETIME
+        )
         token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)
         return token, (admin.document.raw, invite.raw)
 

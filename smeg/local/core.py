@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.clock_check import plausible_time
 from smeg.core import Message
 from smeg.documents.keys import Entropy, node_key
-from smeg.documents.records import RECORD_TERM_SECONDS, CertifiedNode
+from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, CertifiedNode
 from smeg.documents.tokens import MAX_CONTACTS, Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
@@ -324,4 +324,4 @@ class Mesh(Scheduled):
 def _set_first_expiry(writer: OwnRecordWriter, time: int) -> None:
     """Set the expiry of an ephemeral member's first record. `time` is in Unix seconds."""
     if writer.certified.grant.ephemeral:
-        writer.set_expiry_and_tally(time + RECORD_TERM_SECONDS)
+        writer.set_expiry_and_tally(time + EPHEMERAL_LEASE_SECONDS)

@@ -17,7 +17,7 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.membership.device_names import Devices, describe_device, named_devices
+from smeg.membership.device_names import Devices, describe_device, device_candidates
 from smeg.model.devices.device_list import Listing
 from smeg.model.membership.name_resolution import (
     Candidate,
@@ -62,7 +62,7 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     directory = context.directory
     devices = context.facts.devices
     candidates: list[Candidate[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
-    candidates += named_devices(devices, directory.members)
+    candidates += device_candidates(devices, directory.members)
     found = NameResolver(candidates).meanings(text)
     _check_not_stale(directory, text, found)
     _check_unique(directory, text, found, devices)
@@ -142,7 +142,7 @@ def _check_unique(
     directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address], devices: Devices
 ) -> None:
     if not found:
-        known = (*named_members(directory.members), *named_devices(devices, directory.members))
+        known = (*named_members(directory.members), *device_candidates(devices, directory.members))
         names = (name for each in known for name in each.names)
         raise directory.former_members.explain(text, directory.mesh_name) or unknown_node(text, names=names)
     if len(found) > 1:

@@ -12,9 +12,9 @@ from collections.abc import Callable, Mapping
 from msgspec import Struct
 
 from smeg.documents.keys import node_key
-from smeg.documents.remove_keys import lasting_key, setting_key
+from smeg.documents.remove_keys import per_admin_key, setting_key
 from smeg.documents.signed_settings import PART_BYTES, seal_setting
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 from smeg.documents.version_vectors import CausalContext, SettingChange
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
@@ -110,7 +110,7 @@ class SettingSigner:
         first = max(state.highest_number, self._last.get(state.name, 0)) + 1
 
         def cost(number: int) -> tuple[int, int]:
-            key = lasting_key(setting_key(state.name, number, 0), b"", signer)
+            key = per_admin_key(setting_key(state.name, number, 0), b"", signer)
             replaced = next((each for each in state.versions if each.setting.key == key), None)
             return _overwrite_cost(state, replaced, is_permanent, copy_of) if replaced is not None else _NO_HARM
 

@@ -23,7 +23,7 @@ from smeg.errors import RemoteError
 from smeg.messages import Channel
 from smeg.model.membership.members import Members
 
-FROM_THE_DIALLED = frozenset({Channel.WELCOME, Channel.MEMBERSHIP})
+RESPONSE_CHANNELS = frozenset({Channel.WELCOME, Channel.MEMBERSHIP})
 """The channels on which a non-member may respond if this node has dialled it. A joining node knows no members yet."""
 _CHANNELS = {channel.value: channel for channel in Channel}
 
@@ -61,7 +61,7 @@ class AddressBook:
         """By mesh, while no members are known: the keys that were asked to mirror a duplicate-identity challenge."""
         self.curves = MemberCurveKeys(self._members)
         """A live view."""
-        self.is_near: Callable[[str], bool] = lambda host: False
+        self.is_on_link: Callable[[str], bool] = lambda host: False
         """Whether an address is in a directly connected subnet. The owner of the address book sets this."""
 
     def members_changed(self, message: m.MembersChanged) -> None:
@@ -183,7 +183,7 @@ class AddressBook:
             endpoints = tuple(dict.fromkeys((*endpoints, *dialled)))
         if member.role is Role.CLIENT:
             # A client is behind NAT or a firewall, so only hosts in its own subnet can dial it.
-            endpoints = tuple(each for each in endpoints if self.is_near(each.host))
+            endpoints = tuple(each for each in endpoints if self.is_on_link(each.host))
         return ConnectionTarget(member.certified.curve, endpoints)
 
     def target_of(self, message: m.SendMember | m.SendNonMember) -> ConnectionTarget:
@@ -204,7 +204,7 @@ class AddressBook:
         return m.Received(mesh, channel, sender, curve, payload)
 
     def _may_stranger_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
-        if channel in FROM_THE_DIALLED:
+        if channel in RESPONSE_CHANNELS:
             is_trusted = (mesh, curve) not in self._untrusted
             return (mesh, curve) in self._dialled and (is_trusted or channel is Channel.WELCOME)
         return channel is Channel.JOIN or (channel is Channel.TWINS and curve in self._reflectors.get(mesh, ()))

@@ -25,7 +25,7 @@ from smeg.documents.keys import NodeKey, Secret, possession_proof, verify, x2551
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove, SettingPart
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import check_mesh
 from smeg.errors import RemoteError

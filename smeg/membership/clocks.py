@@ -44,9 +44,9 @@ class ClockError(Struct, frozen=True):
     """Seconds by which this host's clock is ahead of the median of all known clocks, its own included. An even number
     of clocks has two medians."""
 
-    likely: int = 0
+    estimate: int = 0
     """Against the median that is nearer to this host's clock."""
-    upper: int = 0
+    upper_bound: int = 0
     """Against the slower median."""
     is_checked: bool = False
     """Whether the estimate is reliable: both medians agree, or no more samples can be expected."""

@@ -46,11 +46,11 @@ from smeg.membership.join_bursts import BurstDetector
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
-from smeg.membership.response_limits import MAX_ASKERS, ResponseLimits
+from smeg.membership.response_limits import MAX_REQUESTERS, ResponseLimits
 from smeg.membership.reused_counters import ReusedCounterAlarm
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
 from smeg.membership.snapshots import SnapshotPublisher
-from smeg.membership.state_transfer import PartHeader, StateTransfer, read_numbers, read_part
+from smeg.membership.state_transfer import PartHeader, StateTransfer, read_part, read_taken_numbers
 from smeg.membership.store_changes import StoreChanges
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
@@ -92,7 +92,7 @@ class Membership(Scheduled):
         self._peer_limits = ResponseLimits(self._count_refusal)
         self._client_limits = ResponseLimits(self._count_refusal)
         self._introduction_limits = ResponseLimits(self._count_refusal)
-        self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
+        self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_REQUESTERS)
         self._has_others = has_others
         self._transfer = StateTransfer(own, store)
         self._peer_rumours = Rumours(store)
@@ -152,7 +152,7 @@ class Membership(Scheduled):
             case m.Request(request_id, ACCEPT_LOSS.name):
                 return [self._recovery.accept_loss(request_id, self._wall())]
             case m.Request(request_id, _, arguments):
-                return [m.Reply(request_id, history.answer(self.store, arguments.get("documents") is True))]
+                return [m.Reply(request_id, history.history_response(self.store, arguments.get("documents") is True))]
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -174,7 +174,7 @@ class Membership(Scheduled):
             # These come from requests to join. `_react` has all other documents saved.
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
-        self._snapshots.has_ended = self._gc_driver.has_ended
+        self._snapshots.is_collected = self._gc_driver.is_collected
         # If heartbeats carried a digest that the clients have yet to reach, all clients would begin repairs. But a
         # command that waits until all members have this node's documents must not see the old digest.
         self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
@@ -218,7 +218,7 @@ class Membership(Scheduled):
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
         if kind is PayloadKind.TAKEN_HOST_NUMBERS:
-            self._transfer.add_numbers(read_numbers(items), now)
+            self._transfer.add_numbers(read_taken_numbers(items), now)
             return []
         if kind is PayloadKind.STATE_PART:
             return self._receive_state(message, read_part(items), items[1:], now)
@@ -280,7 +280,7 @@ class Membership(Scheduled):
         for alarm in changes.alarms:
             self._double_counters.add(alarm, now)
         if changes.incomplete and sender is not None:
-            out += self._send(sender, [self.store.repair.need(sorted(changes.incomplete))])
+            out += self._send(sender, [self.store.repair.request_nodes(sorted(changes.incomplete))])
         accepted = [statement for of_node in changes.changed.values() for statement in of_node]
         for statement in accepted:
             if isinstance(statement, NodeEviction) and statement.node != self._own:
@@ -376,7 +376,7 @@ class Membership(Scheduled):
         out = self._react(changes, sender, now) + self._spread(changes, sender, now)
         records = current_records(self.store, documents)
         answer = proof_of_removal(self.store, records, curve, self._wall())
-        if changes.has_ended:
+        if changes.is_collected:
             answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(self.store)], now)
         member, replica = introduced_member(self.store, records, curve), self.store.replica
         if member is not None and digest == EMPTY:

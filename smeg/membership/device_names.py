@@ -21,7 +21,7 @@ Devices = Mapping[IPv6Address, tuple[NodeKey, Device]]
 """Devices by address, each with the key of the peer that serves it."""
 
 
-def named_devices(devices: Devices, members: Members) -> Iterator[Candidate[IPv6Address]]:
+def device_candidates(devices: Devices, members: Members) -> Iterator[Candidate[IPv6Address]]:
     """Each device is called NAME, NAME.PEER, and by its address. The peers of all `devices` must be in `members`."""
     for address, (serving, client) in devices.items():
         peer = members[client.primary_peer or serving]
@@ -37,7 +37,7 @@ def describe_device(devices: Devices, members: Members, address: IPv6Address) ->
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
     """The address of the device that a text names. As in DNS, None if the text may also name a member. Raises
     `LocalError` (`ambiguous-node`)."""
-    everything: list[Candidate[NodeKey | IPv6Address]] = [*named_members(members), *named_devices(devices, members)]
+    everything: list[Candidate[NodeKey | IPv6Address]] = [*named_members(members), *device_candidates(devices, members)]
     meanings = NameResolver(everything).meanings(text)
     found = [each for each in meanings if isinstance(each, IPv6Address)]
     if not found or found != meanings:

@@ -33,7 +33,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Leave, Remove, recognise_history_list
 from smeg.documents.signing import MAX_DOCUMENT
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
@@ -137,7 +137,7 @@ class DocumentStore:
             if dropped := self._drop_displaced_nodes(changes):
                 self.roster.update(dropped, wall)
         self.gc.update(changes.changed)
-        if changes.has_ended:
+        if changes.is_collected:
             self._drop_unneeded_credentials(changes)
         changes.certificates = self.chain.pop_new()
         changes.obsolete += self.replica.pop_obsolete()
@@ -265,8 +265,8 @@ class DocumentStore:
         certified = self.chain.verify_credential(record.credential, batch.certificates)
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        if batch.received_at is not None and self.gc.has_ended(record):
-            batch.changes.has_ended = True
+        if batch.received_at is not None and self.gc.is_collected(record):
+            batch.changes.is_collected = True
             raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)
         if limited_at is not None:

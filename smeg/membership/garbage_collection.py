@@ -21,16 +21,16 @@ from immutables import Map
 from smeg.documents.certificates import InviteCertificate, Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import DAY
-from smeg.documents.records import RECORD_TERM_SECONDS, CertifiedNode, Record
+from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, CertifiedNode, Record
 from smeg.documents.tallies import (
     LAST_DAY,
     MAX_COUNTS,
     Count,
     Tally,
-    account,
+    count_key,
     last_day,
     read_tally,
-    uses_by_account,
+    uses_by_count_key,
 )
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
@@ -48,7 +48,7 @@ class GarbageCollector:
         self._roster = roster
         self.published: Map[NodeKey, Tally] = Map()
         """The tallies in all records."""
-        self.believed: dict[NodeKey, Tally] = {}
+        self.trusted: dict[NodeKey, Tally] = {}
         """The tallies that are trusted: signed by a peer, and not dated in the future."""
         self.horizon = NO_TALLY
         self._own_count = NO_TALLY
@@ -57,7 +57,7 @@ class GarbageCollector:
     def copy_from(self, other: GarbageCollector) -> None:
         """Start from the state of another object: see `DocumentStore.fork`."""
         self.published = other.published
-        self.believed = other.believed
+        self.trusted = other.trusted
         self.horizon = other.horizon
         self._own_count = other._own_count
 
@@ -73,11 +73,11 @@ class GarbageCollector:
 
     def choose_horizon(self, time: int) -> bool:
         """Choose the latest tally that is not later than `time`. Returns whether the horizon has changed."""
-        self.believed = {
+        self.trusted = {
             node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
         }
         # An older release would send the dropped documents back.
-        candidates = () if self._roster.members.has_member_without_gc else self.believed.values()
+        candidates = () if self._roster.members.has_member_without_gc else self.trusted.values()
         horizon = max(candidates, key=lambda tally: (tally.before, tally.pack()), default=NO_TALLY)
         if horizon == self.horizon:
             return False
@@ -100,11 +100,11 @@ class GarbageCollector:
         return not is_evicted and roster.verdict(node, time) is not Verdict.QUARANTINED
 
     def signers(self, tally: Tally) -> list[NodeKey]:
-        return sorted(node for node, other in self.believed.items() if other == tally)
+        return sorted(node for node, other in self.trusted.items() if other == tally)
 
     # Documents that are dropped.
 
-    def has_ended(self, record: Record, horizon: Tally | None = None) -> bool:
+    def is_collected(self, record: Record, horizon: Tally | None = None) -> bool:
         """Whether a record can be dropped: its lease ended before the horizon, and its token use is counted."""
         horizon = horizon or self.horizon
         certified = self._chain.certified(record.credential) if 0 < record.ends < horizon.before else None
@@ -112,10 +112,10 @@ class GarbageCollector:
 
     def _is_counted(self, certified: CertifiedNode, horizon: Tally) -> bool:
         """Whether a tally makes this admission's certificates unnecessary. A full tally may omit the invitation."""
-        if not certified.grant.ephemeral or certified.admitted_at + RECORD_TERM_SECONDS >= horizon.before:
+        if not certified.grant.ephemeral or certified.admitted_at + EPHEMERAL_LEASE_SECONDS >= horizon.before:
             return False
         invite = self._invite(certified)
-        is_counted = account(certified) in horizon.counts or (invite is not None and invite.deadline < horizon.before)
+        is_counted = count_key(certified) in horizon.counts or (invite is not None and invite.deadline < horizon.before)
         return is_counted and not self._replica.evictions(certified.node)
 
     def _invite(self, certified: CertifiedNode) -> InviteCertificate | None:
@@ -123,8 +123,8 @@ class GarbageCollector:
         return issuer if isinstance(issuer, InviteCertificate) else None
 
     def ended(self, horizon: Tally | None = None) -> list[NodeKey]:
-        """The nodes for whose records `has_ended` holds. Scans all records."""
-        return sorted(node for node, record in self._replica.records.items() if self.has_ended(record, horizon))
+        """The nodes for whose records `is_collected` holds. Scans all records."""
+        return sorted(node for node, record in self._replica.records.items() if self.is_collected(record, horizon))
 
     def unneeded_credentials(self) -> list[CertifiedNode]:
         """The counted admissions that no record and no remaining admission depends on. Scans all of them."""
@@ -145,18 +145,18 @@ class GarbageCollector:
     @property
     def tallies(self) -> tuple[Tally, ...]:
         """Together with the stored certificates, these give the uses of all invitations."""
-        tallies = (self._own_count, *(self.believed[node] for node in sorted(self.believed)))
+        tallies = (self._own_count, *(self.trusted[node] for node in sorted(self.trusted)))
         return tuple(tally for tally in tallies if tally.before)
 
     def count(self, before: int) -> Tally:
         """Build a tally of all uses before a time that this node knows. Scans all certificates."""
         credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
-        days = {account(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
+        days = {count_key(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
         carried: dict[bytes, int] = {}
         for tally in self.tallies:
             carried |= {key: min(count.last_day, carried.get(key, LAST_DAY)) for key, count in tally.counts.items()}
         days = carried | days
-        uses = uses_by_account(credentials, self.tallies, before)
+        uses = uses_by_count_key(credentials, self.tallies, before)
         counts = {key: Count(number, days.get(key, LAST_DAY)) for key, number in uses.items()}
 
         def priority(key: bytes) -> tuple[bool, int, bytes]:

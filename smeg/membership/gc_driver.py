@@ -18,7 +18,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import MAX_TIME, InviteCertificate, Role
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import RECORD_TERM_SECONDS, Member
+from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, Member
 from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import Tally
 from smeg.membership.clocks import ClockError, Clocks
@@ -27,16 +27,16 @@ from smeg.membership.store_changes import StoreChanges
 
 STEP_SECONDS = 6 * 3600
 """The interval between lease renewals, and between horizons."""
-KEPT_SECONDS = 12 * 3600
+RETENTION_SECONDS = 12 * 3600
 """From the end of a lease until the record may be dropped. A node whose clock lags by less still trusts the tally."""
 SIGNERS = 2
 """Peers that sign the same tally, so that the counts survive the loss of one record."""
 MIN_DELAY_SECONDS = 60.0
 MAX_DELAY_SECONDS = 600.0
 """Bounds of the jitter before a tally check. It grows with the mesh, so that few peers sign at once."""
-ALONE_SECONDS = 120.0
+CLOCK_WAIT_ALONE_SECONDS = 120.0
 """How long a renewal waits for clock samples if no other member is up."""
-UNCHECKED_SECONDS = 600.0
+CLOCK_WAIT_SECONDS = 600.0
 """How long a renewal waits for clock samples if other members are up."""
 
 
@@ -61,13 +61,13 @@ class GcDriver:
         return self._clocks.error(self._wall(), now, len(self._store.roster.members) - 1)
 
     def likely_time(self, now: float) -> int:
-        return self._wall() - self._clock_error(now).likely
+        return self._wall() - self._clock_error(now).estimate
 
     @property
-    def has_ended(self) -> bool:
+    def is_collected(self) -> bool:
         """Whether this node is ephemeral, and has been offline for so long that it has to join again."""
         record = self._store.replica.records.get(self._own)
-        return self._must_rejoin or (record is not None and self._gc.has_ended(record))
+        return self._must_rejoin or (record is not None and self._gc.is_collected(record))
 
     def follow_horizon(self, now: float, has_polled: bool) -> StoreChanges | None:
         """Update the horizon, and collect the documents before it. None if the horizon is unchanged."""
@@ -77,9 +77,9 @@ class GcDriver:
             return None
         self._last_horizon_inputs = inputs
         error = self._clock_error(now)
-        if error.is_checked and abs(error.upper - error.likely) <= KEPT_SECONDS:
-            gc.rewind_to(self._wall() - error.likely)
-        if not gc.choose_horizon(self._wall() - error.upper):
+        if error.is_checked and abs(error.upper_bound - error.estimate) <= RETENTION_SECONDS:
+            gc.rewind_to(self._wall() - error.estimate)
+        if not gc.choose_horizon(self._wall() - error.upper_bound):
             return None
         return store.collect_garbage(self._own, self._wall())
 
@@ -95,7 +95,7 @@ class GcDriver:
     def poll(self, offline: frozenset[NodeKey], now: float) -> list[Message]:
         """Return the new lease and tally for this node's record, if any. Call periodically, after the initial sync."""
         own = self._store.roster.members.get(self._own) or self._store.roster.quarantined.get(self._own)
-        if own is None or self.has_ended:
+        if own is None or self.is_collected:
             return []
         ends = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.ends
         tally = self._poll_tally(own, offline, now)
@@ -106,16 +106,16 @@ class GcDriver:
 
     def _renew_lease(self, own: Member, offline: frozenset[NodeKey], now: float) -> int:
         """The lease end that the record should have. Sets `_must_rejoin` if renewing is pointless."""
-        ends, wanted = own.record.ends, min(self.likely_time(now) + RECORD_TERM_SECONDS, MAX_TIME)
+        ends, wanted = own.record.ends, min(self.likely_time(now) + EPHEMERAL_LEASE_SECONDS, MAX_TIME)
         if wanted < ends + STEP_SECONDS:
             self._renewal_due_at = None
             return ends
         if self._renewal_due_at is None:
             self._renewal_due_at = now
         waited = now - self._renewal_due_at
-        if self._clock_error(now).is_checked or waited >= UNCHECKED_SECONDS:
+        if self._clock_error(now).is_checked or waited >= CLOCK_WAIT_SECONDS:
             return wanted
-        if waited < ALONE_SECONDS or not self._is_alone(own, offline):
+        if waited < CLOCK_WAIT_ALONE_SECONDS or not self._is_alone(own, offline):
             return ends
         self._must_rejoin = self._can_only_join_again(own)
         return ends if self._must_rejoin else wanted
@@ -132,7 +132,7 @@ class GcDriver:
         knew_peers = any(key != self._own for key in self._store.roster.members.rings.peers)
         if not isinstance(invite, InviteCertificate) or not knew_peers or not own.record.ends:
             return False
-        return own.record.ends + KEPT_SECONDS < self._wall() < invite.deadline
+        return own.record.ends + RETENTION_SECONDS < self._wall() < invite.deadline
 
     # Tallies.
 
@@ -142,8 +142,8 @@ class GcDriver:
         is_member_peer = own.role is Role.PEER and self._own in members
         if not is_member_peer or members.has_member_without_gc or not error.is_checked:
             return None
-        latest = _step_before(self._wall() - max(error.upper, 0) - KEPT_SECONDS)
-        inputs = latest, self._gc.believed
+        latest = _step_before(self._wall() - max(error.upper_bound, 0) - RETENTION_SECONDS)
+        inputs = latest, self._gc.trusted
         if self._check_at is None and inputs != self._last_tally_inputs:
             spread = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(members))
             self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, spread)

@@ -25,7 +25,7 @@ from smeg.documents.removes import (
     AdminChange,
     AdminDocument,
     HistoryList,
-    InviteEnd,
+    InviteRevocation,
     NodeEviction,
     PermanentEviction,
 )
@@ -124,7 +124,7 @@ def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry 
         case AdminChange(part=0) if (about := store.chain.issuer(document_hash(document.admin))) is not None:
             event = HistoryEvent.ADMIN_ADDED if document.appoints else HistoryEvent.ADMIN_REMOVED
             return HistoryEntry(document.at or about.serial, event, about.key, signer)
-        case InviteEnd():
+        case InviteRevocation():
             invite = store.chain.issuer(document.invite)
             detail = "it had expired" if isinstance(invite, InviteCertificate) and is_expiry(document, invite) else ""
             token = document.invite[:PREFIX_BYTES]
@@ -146,8 +146,8 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         if (kind := kind_of_setting(name)) is None:
             continue
         for line in kind.history(settings, member_name):
-            if (by := store.chain.issuer(line.signed_in.by)) is not None:
-                at, version = line.change or (line.signed_in.at, line.signed_in.version)
+            if (by := store.chain.issuer(line.signed_version.by)) is not None:
+                at, version = line.change or (line.signed_version.at, line.signed_version.version)
                 yield HistoryEntry(at, kind.event, line.about or by.key, by.key, line.detail, version, name=line.name)
 
 
@@ -192,7 +192,7 @@ def documents(store: DocumentStore) -> list[bytes]:
     return [*store.chain.ancestry(signers), *(statement.raw for statement in statements)]
 
 
-def answer(store: DocumentStore, with_documents: bool) -> History:
+def history_response(store: DocumentStore, with_documents: bool) -> History:
     """The response to the `history` command."""
     found = history_as_json(store)
     if with_documents:

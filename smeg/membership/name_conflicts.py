@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_NAMESAKES, Member
+from smeg.documents.records import MAX_EARLIER_HOLDERS, Member
 from smeg.model.membership.members import Members
 from smeg.schedule import Schedule
 
@@ -81,7 +81,7 @@ class NameConflictCheck:
             return None
         if is_due:
             del self._check_times[0]
-        return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_NAMESAKES]
+        return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_EARLIER_HOLDERS]
 
     def _first_holders(self, name: str, nodes: Mapping[NodeKey, Member]) -> list[NodeKey]:
         namesakes = [key for key, member in nodes.items() if member.record.name == name and self._is_earlier(member)]

@@ -18,15 +18,21 @@ from math import inf
 
 from msgspec import Struct
 
-from smeg.documents.certificates import TERM, AdminCertificate, InviteCertificate
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.presence_reports import DAY, KEY_PREFIX_BYTES, MAX_NAMED_UP, PresenceReport, read_presence_report
+from smeg.documents.presence_reports import (
+    DAY,
+    KEY_PREFIX_BYTES,
+    MAX_ONLINE_ENTRIES,
+    PresenceReport,
+    read_presence_report,
+)
 from smeg.documents.records import CertifiedNode, Record
 from smeg.membership.admins import Admins, is_founder
 from smeg.membership.certificate_store import CertificateStore
 from smeg.membership.replica import Replica
 
-YEAR = TERM // DAY
+YEAR = CERTIFICATE_LIFETIME // DAY
 """Days after which a member that nobody has seen is out."""
 MONTH = 30
 """Days between two reports of a node."""
@@ -39,13 +45,13 @@ MAX_REPORTED = 256
 
 
 class Presence:
-    """Caches the `Sightings` of a mesh until the next `refresh`."""
+    """Caches the `PresenceEvidence` of a mesh until the next `refresh`."""
 
     def __init__(self, replica: Replica, chain: CertificateStore, admins: Admins) -> None:
         self._replica = replica
         self._chain = chain
         self._admins = admins
-        self._sightings: Sightings | None = None
+        self._sightings: PresenceEvidence | None = None
         """None until the certificate of a member has expired."""
         self._refreshed_records: Mapping[NodeKey, Record] | None = None
         self._refreshed_day = 0
@@ -81,7 +87,7 @@ class Presence:
         reporters = self._sightings.reporters_of_absence(certified.node, certified.expires, wall)
         return [self._replica.records[node] for node in reporters if node in self._replica.records]
 
-    def _read_reports(self, ignored: Collection[NodeKey], wall: int) -> Sightings:
+    def _read_reports(self, ignored: Collection[NodeKey], wall: int) -> PresenceEvidence:
         records = self._replica.records
         certificates = self._admins.current()
         admins = {admin.key for admin in certificates if admin.key in records}
@@ -93,7 +99,7 @@ class Presence:
                 expired.add(node)
             if certified is not None and any(is_founder(certified, admin) for admin in founding_admins):
                 admins.add(node)
-        return Sightings(records, expired, admins, ignored)
+        return PresenceEvidence(records, expired, admins, ignored)
 
 
 class _Sighting(Struct, frozen=True):
@@ -111,7 +117,7 @@ class _Absence(Struct, frozen=True):
     until: int
 
 
-class Sightings:
+class PresenceEvidence:
     """The days on which the `expired` nodes and the `admins` were seen or missed, according to the reports in
     `records`. Reports of `ignored` nodes do not count."""
 
@@ -171,7 +177,7 @@ class Sightings:
             # The newest report of a member may be a month old.
             if wall // DAY - since >= YEAR and absence.until - since >= YEAR - MONTH:
                 reporters.append(absence.reporter)
-        return reporters[:MAX_NAMED_UP]
+        return reporters[:MAX_ONLINE_ENTRIES]
 
     def _last_day_up(self, node: NodeKey, expires: int, reporters_up_before: float = inf) -> int:
         """The last day on which a node was certainly up."""
@@ -210,4 +216,8 @@ def is_time_limited(certified: CertifiedNode, admin: AdminCertificate | InviteCe
     term although the admin's own certificate allowed more."""
     # A serial number is the time of signing, or later if a clock was ahead.
     lifetime = certified.expires - certified.serial
-    return isinstance(admin, AdminCertificate) and 0 < lifetime < TERM / 2 and certified.expires < admin.grant.expires
+    return (
+        isinstance(admin, AdminCertificate)
+        and 0 < lifetime < CERTIFICATE_LIFETIME / 2
+        and certified.expires < admin.grant.expires
+    )

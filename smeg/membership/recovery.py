@@ -21,7 +21,7 @@ from smeg.clock_check import check_clock
 from smeg.commands.meshes import AcceptedLoss
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.documents.removes import AdminChange, AdminDocument, InviteEnd, NodeEviction, SettingPart
+from smeg.documents.removes import AdminChange, AdminDocument, InviteRevocation, NodeEviction, SettingPart
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing import ipv4
@@ -114,13 +114,13 @@ class Recovery:
 
     def _current_loss(self, lost: set[Topic], present: tuple[ManifestEntry, ...]) -> Loss | None:
         if self._manifest.entries is None:
-            return Loss(None, denies=True)
+            return Loss(None, denies_all=True)
         if not lost and not self._manifest.was_damaged:
             return None
         # A revoked tag applies again if only the document that granted it is left.
         has_stale_tags = Topic.TAGS in lost and any(each.topic is Topic.TAGS for each in present)
-        denies = self._manifest.has_rules and (Topic.RULES in lost or has_stale_tags)
-        return Loss(tuple(each for each in Topic if each in lost), denies)
+        denies_all = self._manifest.has_rules and (Topic.RULES in lost or has_stale_tags)
+        return Loss(tuple(each for each in Topic if each in lost), denies_all)
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
         replica, key = self._store.replica, NodeKey(entry.key)
@@ -178,7 +178,7 @@ def _topic(document: AdminDocument) -> Topic | None:
         case SettingPart():
             prefix, colon, _ = document.setting.partition(":")
             return _TOPICS_OF_SETTINGS.get(prefix + colon, Topic.OTHER)
-        case InviteEnd():
+        case InviteRevocation():
             return Topic.CANCELLATIONS
         case NodeEviction():
             return Topic.EVICTIONS

@@ -17,7 +17,7 @@ from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Record
 from smeg.documents.removes import AdminDocument, Confirmation, ExpiredTokens, ForgottenRecords, Revocation
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica

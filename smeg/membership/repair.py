@@ -84,7 +84,7 @@ class Repair:
             case _:
                 raise RemoteError("malformed", f"{kind.name} is not a message of membership gossip")
 
-    def need(self, nodes: Iterable[NodeKey]) -> bytes:
+    def request_nodes(self, nodes: Iterable[NodeKey]) -> bytes:
         """A request for all documents and certificates of the first `MAX_NODES` of these nodes."""
         return pack(PayloadKind.GET_WITH_CERTIFICATES, list(nodes)[:MAX_NODES])
 

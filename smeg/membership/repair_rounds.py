@@ -19,13 +19,13 @@ from smeg.membership.introductions import introduction_payload
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
 
-OFFLINE_SHARE = 0.25
+OFFLINE_FRACTION = 0.25
 """The largest fraction of rounds with an offline peer. These heal partitions and lost databases."""
 TRIES_PER_OFFLINE_PEER = 8
 """On average, at most this many members try each offline peer in an interval."""
-HIDDEN_SHARE = 0.125
+HIDDEN_FRACTION = 0.125
 """The fraction of rounds in which hidden peers (dead ephemeral ones) are candidates, too."""
-INTRODUCTION_SHARE = 0.25
+INTRODUCTION_FRACTION = 0.25
 """The fraction of rounds with an online partner in which this node also sends its certificates and record."""
 METERED_FACTOR = 60
 """Multiplies the interval of a client on a metered link. Its heartbeats show whether its replica differs."""
@@ -74,7 +74,7 @@ class RepairRounds:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
-        is_routine = self._random.random() < INTRODUCTION_SHARE and not self._exchanges_heartbeats(members, partner)
+        is_routine = self._random.random() < INTRODUCTION_FRACTION and not self._exchanges_heartbeats(members, partner)
         is_lease_over = own is not None and 0 < own.record.ends < wall
         if own is not None and (is_routine or partner in offline or is_lease_over):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
@@ -95,10 +95,10 @@ class RepairRounds:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
         candidates = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
         offline_to_try = (
-            offline if hidden and (not candidates or self._random.random() < HIDDEN_SHARE) else offline - hidden
+            offline if hidden and (not candidates or self._random.random() < HIDDEN_FRACTION) else offline - hidden
         )
         offline_peers = [key for key in sorted(offline_to_try) if self._is_peer(key)]
-        share = min(OFFLINE_SHARE, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline)))
+        share = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline)))
         tries_offline = bool(offline_peers) and (not candidates or self._random.random() < share)
         if tries_offline:
             candidates = offline_peers

@@ -30,9 +30,9 @@ from typing import TypeVar
 
 from immutables import Map
 
-from smeg.documents.annexes import MAX_AHEAD, MAX_ANNEXES, Annex, oldest
+from smeg.documents.annexes import MAX_ANNEXES, MAX_COUNTER_LEAD, Annex, oldest
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_STEP, Record
+from smeg.documents.records import MAX_COUNTER_STEP, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Leave, NodeEviction, Remove, read_as_eviction
 from smeg.errors import RemoteError
 from smeg.membership.range_digest import DIGEST_BYTES, RangeDigest
@@ -95,7 +95,7 @@ class Replica:
     def add_record(self, record: Record) -> Outcome:
         """Merge a record. Raises `RemoteError` (`counter-step`) if its counter jumps implausibly far."""
         stored = self.records.get(record.node)
-        if record.counter > (stored.counter if stored else 0) + MAX_STEP:
+        if record.counter > (stored.counter if stored else 0) + MAX_COUNTER_STEP:
             raise RemoteError("counter-step", f"the counter of the record jumps to {record.counter}")
         outcome = Outcome.NEWER if stored is None else _compare(record, stored)
         if outcome.is_stored:
@@ -142,7 +142,7 @@ class Replica:
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
     def drop_admin_document(self, key: NodeKey) -> None:
-        """Drop a document that is stored under a derived key (`lasting_key`)."""
+        """Drop a document that is stored under a derived key (`per_admin_key`)."""
         document = self.admin_documents[key]
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)
@@ -192,7 +192,7 @@ class Replica:
     def compare_annex(self, annex: Annex) -> Outcome:
         """The outcome that `add_annex` would have. Raises `RemoteError` (`counter-step`) like `add_record`."""
         record = self.records.get(annex.node)
-        if annex.counter > (record.counter if record else 0) + MAX_AHEAD:
+        if annex.counter > (record.counter if record else 0) + MAX_COUNTER_LEAD:
             raise RemoteError("counter-step", f"the counter of the annex jumps to {annex.counter}")
         if record is not None and annex.counter < record.floor:
             return Outcome.OLDER

@@ -10,19 +10,19 @@ from collections.abc import Callable
 
 from smeg.rate_limits import TokenBucket, TokenBuckets
 
-ANSWER_RATE = 64 * 1024.0
+RESPONSE_RATE = 64 * 1024.0
 """Response bytes per second for one requester."""
-ANSWER_BURST = 32 * 1024 * 1024.0
-TOTAL_ANSWER_RATE = 8 * 1024 * 1024.0
+RESPONSE_BURST = 32 * 1024 * 1024.0
+TOTAL_RESPONSE_RATE = 8 * 1024 * 1024.0
 """Response bytes per second for the whole group."""
-TOTAL_ANSWER_BURST = ANSWER_BURST
+TOTAL_RESPONSE_BURST = RESPONSE_BURST
 REPAIR_RATE = 10.0
 """Repairs per second with one member."""
 REPAIR_BURST = 20.0
 TOTAL_REPAIR_RATE = 100.0
 """Repairs per second with the whole group."""
 TOTAL_REPAIR_BURST = 200.0
-MAX_ASKERS = 16_384
+MAX_REQUESTERS = 16_384
 """Requesters that are tracked, each only until its bucket is full again."""
 
 
@@ -32,10 +32,10 @@ class ResponseLimits:
     def __init__(self, on_refusal: Callable[[], None]) -> None:
         self._on_refusal = on_refusal
         self._repairs = TokenBuckets(
-            REPAIR_RATE, REPAIR_BURST, TokenBucket(TOTAL_REPAIR_RATE, TOTAL_REPAIR_BURST), MAX_ASKERS
+            REPAIR_RATE, REPAIR_BURST, TokenBucket(TOTAL_REPAIR_RATE, TOTAL_REPAIR_BURST), MAX_REQUESTERS
         )
-        self._bytes = TokenBuckets(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
-        self._total_bytes = TokenBucket(TOTAL_ANSWER_RATE, TOTAL_ANSWER_BURST)
+        self._bytes = TokenBuckets(RESPONSE_RATE, RESPONSE_BURST, None, MAX_REQUESTERS)
+        self._total_bytes = TokenBucket(TOTAL_RESPONSE_RATE, TOTAL_RESPONSE_BURST)
 
     def try_begin_repair(self, member: bytes, now: float) -> bool:
         is_allowed = self._repairs.take(member, now)

@@ -15,7 +15,7 @@ from collections.abc import Iterable
 
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import AdminDocument, ExpiredTokens
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 
 
 class RetiredTokens:

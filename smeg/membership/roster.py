@@ -43,7 +43,7 @@ class Verdict(Enum):
     ORPHANED = "orphaned"
     """The node's admission is void: the peer that admitted it was evicted or is an orphan itself, its invitation was
     revoked or garbage-collected, or the admin that invited it was removed."""
-    USURPING = "usurping"
+    KEY_CONFLICT = "usurping"
     """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
     QUARANTINED = "quarantined"
     """The node's invitation is overdrawn: more nodes have used it than it allows. No admin has confirmed the node."""
@@ -109,7 +109,7 @@ class Roster:
         if self.removals.is_orphaned(certified):
             return Verdict.ORPHANED
         if self._usurps_a_key(certified):
-            return Verdict.USURPING
+            return Verdict.KEY_CONFLICT
         if self._is_overdrawn(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
         if self.removals.forgetting(self._replica.records[node]) is not None:

@@ -27,7 +27,7 @@ class _ChangeTimes(Struct):
     """When the change was signed, and the trial's deadline (0 if it is no trial), in seconds since 1970."""
     arrived: float
     """In monotonic seconds."""
-    is_lapsed: bool = False
+    has_timed_out: bool = False
 
 
 class SettingTimers:
@@ -47,16 +47,16 @@ class SettingTimers:
         if documents is not self._documents:
             self._track_changes(documents, wall, schedule.now)
         for each in self._changes.values():
-            if each.until and not each.is_lapsed:
+            if each.until and not each.has_timed_out:
                 # Use the slower median, so that a trial is not skipped.
-                by_clock = schedule.now + each.until - (wall - error.upper)
-                each.is_lapsed = schedule.is_due(min(by_clock, each.arrived + each.until - each.at))
-        latest = wall - error.likely + TOLERATED_SKEW
+                by_clock = schedule.now + each.until - (wall - error.upper_bound)
+                each.has_timed_out = schedule.is_due(min(by_clock, each.arrived + each.until - each.at))
+        latest = wall - error.estimate + TOLERATED_SKEW
         return SettingsClock(
-            frozenset(key for key, each in self._changes.items() if each.is_lapsed),
+            frozenset(key for key, each in self._changes.items() if each.has_timed_out),
             frozenset(key for key, each in self._changes.items() if each.at > latest - (schedule.now - each.arrived)),
             error.is_checked and len(self._changes) > 1,
-            error.likely,
+            error.estimate,
         )
 
     def _track_changes(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
@@ -66,5 +66,5 @@ class SettingTimers:
             for id_, version in merged_state_of(name, documents.values()).changes.items():
                 at, until = version.change.at, summary(version.setting).until
                 # With a clock that is behind, such a trial would otherwise restart with each daemon restart.
-                is_lapsed = is_from_disk and bool(until) and at > wall
-                self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, until, now, is_lapsed)
+                has_timed_out = is_from_disk and bool(until) and at > wall
+                self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, until, now, has_timed_out)

@@ -48,7 +48,7 @@ class SnapshotPublisher:
         self._shown = ShownMembers()
         self.hidden: frozenset[NodeKey] = frozenset()
         """The ephemeral members that are hidden because they are dead."""
-        self.has_ended = False
+        self.is_collected = False
         """Whether this node is ephemeral and the mesh has garbage-collected it."""
         self.lagging_digest: bytes | None = None
         """If set, this earlier digest is announced instead of the replica's."""
@@ -82,7 +82,7 @@ class SnapshotPublisher:
             facts = replace(last.facts, settings=settings, members=members.members, annexes=annexes, wall=wall)
             self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if out else ())
             out.append(self._last)
-        begin, end = self._last.facts.period
+        begin, end = self._last.facts.validity
         if isfinite(begin) or isfinite(end):
             schedule.wake_at(schedule.now + min(CLOCK_CHECK_SECONDS, end - wall))
         return out
@@ -127,7 +127,7 @@ class SnapshotPublisher:
             transfer.may_lack_removals,
             transfer.numbers is None,
             self.hidden,
-            self.has_ended,
+            self.is_collected,
         )
         if (basis, self._recovery.loss) == self._announced_basis:
             return self._last.members
@@ -139,13 +139,13 @@ class SnapshotPublisher:
             self._mesh,
             self._shown.members,
             roster.quarantined,
-            own_verdict=(Verdict.ENDED if self.has_ended else roster.verdict(self._own, self._wall())).value,
+            own_verdict=(Verdict.ENDED if self.is_collected else roster.verdict(self._own, self._wall())).value,
             gone=() if transfer.may_lack_removals else (*hidden, *roster.departures(self.members, self._wall())),
             expired=roster.expired,
             forgotten=roster.forgotten,
             initial_sync=transfer.initial_sync,
             taken_numbers=transfer.numbers,
-            unabridged=members if self.hidden else None,
+            all_members=members if self.hidden else None,
         )
         self.members = members
         return snapshot

@@ -62,7 +62,7 @@ def read_part(items: list[bytes]) -> PartHeader:
     return PartHeader(*_PART.unpack(*expect(items[:1], _PART.size)))
 
 
-def read_numbers(items: list[bytes]) -> frozenset[int]:
+def read_taken_numbers(items: list[bytes]) -> frozenset[int]:
     """The items of `TAKEN_HOST_NUMBERS`. Raises `RemoteError`."""
     (packed,) = expect(items, None)
     if len(packed) % 2:

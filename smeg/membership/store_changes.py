@@ -29,7 +29,7 @@ class StoreChanges(Struct):
     flooded: set[bytes] = field(default_factory=set)
     """Hashes of the invitations that were used so often that a further node certificate was refused."""
     alarms: list[ReusedCounter] = field(default_factory=list)
-    has_ended: bool = False
+    is_collected: bool = False
     """Whether the record of an already garbage-collected member was refused (`garbage_collection.py`)."""
 
     @property

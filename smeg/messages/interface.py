@@ -27,7 +27,7 @@ class DevicesSeen(Struct, frozen=True):
     mesh: str
     handshakes: Mapping[bytes, int]
     """The Unix time of the last handshake."""
-    calling: Mapping[bytes, int]
+    connected_standby: Mapping[bytes, int]
     """The entries of `DevicesServed.standby` whose device has connected to this node during that generation."""
 
 

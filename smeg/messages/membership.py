@@ -34,7 +34,7 @@ class MembersChanged(Struct, frozen=True):
     """Whether this node has received all documents of the mesh. Until then, members and annexes may be missing."""
     taken_numbers: frozenset[int] | None = None
     """During the initial sync: the host parts of all other nodes' IPv4 addresses, if a member has listed them."""
-    unabridged: Members | None = None
+    all_members: Members | None = None
     """The members together with the hidden ones. None if none is hidden."""
     forgotten: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Offline nodes that an admin has removed with `forget`. Older releases still treat them as members."""
@@ -42,7 +42,7 @@ class MembersChanged(Struct, frozen=True):
     @property
     def with_hidden(self) -> Members:
         """All members, including hidden ones. Gossip and the lists that admins sign use these."""
-        return self.members if self.unabridged is None else self.unabridged
+        return self.members if self.all_members is None else self.all_members
 
 
 class AuthorityChanged(Struct, frozen=True):

@@ -36,7 +36,7 @@ class RoutesChanged(Struct, frozen=True):
     """The IPv4 address of each other member, as a mapped prefix. Empty if this node has none."""
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
     """The IPv4 address of each device that has one of its own, as a mapped prefix, by the device's IPv6 address."""
-    older_ipv4: tuple[IPv4Network, ...] = ()
+    legacy_ipv4: tuple[IPv4Network, ...] = ()
     """The destinations behind members whose release does not know `device_ipv4`. Empty if `device_ipv4` is."""
 
     def all_ipv4(self) -> list[Route]:

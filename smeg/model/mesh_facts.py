@@ -134,7 +134,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     # Time.
 
     @cached_property
-    def period(self) -> tuple[float, float]:
+    def validity(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
         listed, evicting = (labelled(self.annexes, each.LABEL).items() for each in (device_list, evictions))
@@ -149,7 +149,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return max(past, default=-inf), min(coming, default=inf)
 
     def is_valid_at(self, wall: int) -> bool:
-        return self.period[0] <= wall < self.period[1]
+        return self.validity[0] <= wall < self.validity[1]
 
     def at(self, wall: int) -> MeshFacts:
         """The state at this time. Usually that is the same object."""

@@ -10,7 +10,7 @@ SHORT_ID = 12
 T = TypeVar("T")
 
 
-def of_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
+def entry_for_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
     """The entry for the mesh with this id and name; None if there is none."""
     if not settings:
         return None
@@ -18,6 +18,6 @@ def of_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
     return next((settings[key] for key in (mesh, name, *id_prefixes) if key in settings), None)
 
 
-def without_mesh(settings: Iterable[str], meshes: Mapping[str, str]) -> list[str]:
+def unmatched_keys(settings: Iterable[str], meshes: Mapping[str, str]) -> list[str]:
     """The names and ids in `settings` that belong to none of these meshes. `meshes` maps ids to names."""
-    return [key for key in settings if not any(of_mesh({key: True}, *mesh) for mesh in meshes.items())]
+    return [key for key in settings if not any(entry_for_mesh({key: True}, *mesh) for mesh in meshes.items())]

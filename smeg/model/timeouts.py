@@ -44,9 +44,9 @@ MAX_SINGLE_DELAY = 8.0
 """The most that a single past delay counts. This lag gives a node `MAX_TIMEOUT`."""
 REPEATED_LAG_FACTOR = 3.0
 TIMEOUT_PER_LAG = 1.5
-LATE_STEPS = 4
+QUEUES_PER_ANSWER = 4
 """A client's answer is read and sent by its own peer, and then read and sent by the peer of another client."""
-REPAIR_AFTER = 0.9
+MIN_REPAIR_DELAY = 0.9
 RELAY_MOVE_DELAY_PER_LAG = 2
 """A relay reads a client's new record after one lag, and has forwarded it after another."""
 MAX_PEER_LAG = 4.0
@@ -99,11 +99,11 @@ def measured_lag(announced: float) -> float:
 
 def prune_delay(grace: float, lag: float) -> float:
     """The time after a member's third missed epoch. `lag` is the longest of this node and the monitored members."""
-    return grace + LATE_STEPS * lag if lag else 0.0
+    return grace + QUEUES_PER_ANSWER * lag if lag else 0.0
 
 
 def repair_delay(own_lag: float, other_lag: float) -> float:
-    return REPAIR_AFTER + min(own_lag + other_lag, MAX_TIMEOUT)
+    return MIN_REPAIR_DELAY + min(own_lag + other_lag, MAX_TIMEOUT)
 
 
 def relay_move_delay(lag: float) -> float:

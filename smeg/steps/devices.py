@@ -41,7 +41,7 @@ from smeg.domains import DEFAULT_ZONE, without_zone
 from smeg.errors import LocalError, SmegError
 from smeg.interface.wg_quick import DeviceFile, single_peer_config
 from smeg.model.devices.files import best_endpoint
-from smeg.model.devices.proofs import device_key, proof
+from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
 from smeg.steps.configuring import load_config
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
@@ -139,7 +139,7 @@ def new_device(
     wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)
     arguments = _request(options, plan, wireguard)
     if public_key is None:
-        arguments["proof"] = base64(proof(seed, template["mesh"]["id"], template["id"]))
+        arguments["proof"] = base64(create_proof(seed, template["mesh"]["id"], template["id"]))
     backup_notes = _backup_peer_notes(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)

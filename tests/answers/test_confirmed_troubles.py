@@ -17,7 +17,7 @@ LONG_SILENT = m.Silence(0.0, (ENDPOINT,))
 TROUBLES = {
     "unreachable": (PEER, PathState(silence=LONG_SILENT)),
     "not-reached": (CLIENT, PathState(is_silent_through_relay=True)),
-    "udp-blocked": (PEER, PathState(served_tcp=LOCAL)),
+    "udp-blocked": (PEER, PathState(accepted_tcp=LOCAL)),
 }
 each_trouble = pytest.mark.parametrize("code", TROUBLES)
 

@@ -10,7 +10,7 @@ import pytest
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
-from smeg.model.settings.enforced_rules import FallbackPolicy, not_enforced
+from smeg.model.settings.enforced_rules import FallbackPolicy, enforcement_problems
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS, Flow
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
@@ -47,17 +47,17 @@ def status_with(world: World, problems: Iterable[Problem]) -> dict[str, Any]:
 def test_status_says_whom_the_host_lets_in(
     world: World, version: int, instead: FallbackPolicy, code: str, words: str
 ) -> None:
-    (problem,) = status_with(world, not_enforced(version, "Error: refused", instead))["problems"]
+    (problem,) = status_with(world, enforcement_problems(version, "Error: refused", instead))["problems"]
     assert problem["code"] == code
     assert words in problem["message"]
     assert problem["message"].endswith("Error: refused")
     assert "install" not in problem["hint"]
-    assert status_with(world, not_enforced(version, "", FallbackPolicy.OPEN))["healthy"]
+    assert status_with(world, enforcement_problems(version, "", FallbackPolicy.OPEN))["healthy"]
 
 
 def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: World) -> None:
-    assert status_with(world, not_enforced(0, "nft is not installed", FallbackPolicy.OPEN))["healthy"]
-    (problem,) = status_with(world, not_enforced(1, "nft is not installed", FallbackPolicy.OPEN))["problems"]
+    assert status_with(world, enforcement_problems(0, "nft is not installed", FallbackPolicy.OPEN))["healthy"]
+    (problem,) = status_with(world, enforcement_problems(1, "nft is not installed", FallbackPolicy.OPEN))["problems"]
     assert "apt install nftables" in problem["hint"]
 
 

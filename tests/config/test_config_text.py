@@ -23,7 +23,7 @@ from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
 from smeg.config.values import endpoint, listening_endpoint, prefix_to_advertise, read_prefix_rule
 from smeg.config.writing import commented, value_text
 from smeg.errors import LocalError
-from smeg.model.host_setup.hooks import command
+from smeg.model.host_setup.hooks import parse_command
 from smeg.replacing import replace
 
 BASE = defaults("host", True, {})
@@ -87,7 +87,7 @@ values: dict[str, st.SearchStrategy[Any]] = {
     "metrics_listen": st.sampled_from([(), ("9478",), ("[::1]:1",)]).map(
         lambda them: tuple(map(listening_endpoint, them))
     ),
-    "post_up": st.lists(lines, max_size=3, unique=True).map(lambda items: tuple(map(command, items))),
+    "post_up": st.lists(lines, max_size=3, unique=True).map(lambda items: tuple(map(parse_command, items))),
     "advertise": st.sampled_from([(), ("2001:db8::/32", "fd00::/8")]).map(
         lambda them: tuple(map(prefix_to_advertise, them))
     ),

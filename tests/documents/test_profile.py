@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.fakes import MemoryDisk
 from scenarios.simulated.simulation import Host, World
-from smeg.documents.profile import BLANK, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_profile
+from smeg.documents.profile import EMPTY_PROFILE, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_profile
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
@@ -56,7 +56,7 @@ def test_a_profile_comes_out_of_a_record_as_it_was_put_in(profile: NodeProfile) 
 def test_a_record_with_an_empty_profile_has_no_fields_for_it() -> None:
     raw = FOUNDER.record().raw
     assert not any(name in raw for name in (b"alias", b"description", b"services", b"card"))
-    assert record_of(FOUNDER.record()).profile is BLANK
+    assert record_of(FOUNDER.record()).profile is EMPTY_PROFILE
 
 
 json = st.recursive(

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from smeg.documents.certificates import Grant
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, base64, from_base64
-from smeg.documents.pasted_tokens import bare_token
+from smeg.documents.pasted_tokens import extract_token
 from smeg.documents.signing import Document
 from smeg.documents.tokens import HEAD, MAX_CONTACTS, Contact, _checksum, read_token, write_token
 from smeg.errors import LocalError
@@ -139,7 +139,7 @@ def test_a_token_is_found_in_what_was_pasted(how: str) -> None:
 
 def test_no_token_is_guessed() -> None:
     with pytest.raises(LocalError, match="two or more different tokens"):
-        read_token(bare_token(f"{OWN}\n{TEXT}\n"))
+        read_token(extract_token(f"{OWN}\n{TEXT}\n"))
     assert code(f"# before: {OWN}\n{TEXT[:-5]}\n") == "token-cut"
 
 

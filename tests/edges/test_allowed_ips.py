@@ -50,7 +50,7 @@ def test_one_prefix_more_is_all_that_is_sent() -> None:
     known = AllowedIps()
     known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:3])))])
     assert known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:4])))]) == [
-        SetPeer(WgPeer(KEYS[0], (PREFIXES[3],)), adds=True)
+        SetPeer(WgPeer(KEYS[0], (PREFIXES[3],)), appends_allowed_ips=True)
     ]
 
 
@@ -59,8 +59,8 @@ def test_a_prefix_that_moves_is_given_to_its_new_peer_and_taken_from_nobody() ->
     known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:2]))), SetPeer(WgPeer(KEYS[1], ()))])
     moved = [SetPeer(WgPeer(KEYS[0], (PREFIXES[0],))), SetPeer(WgPeer(KEYS[1], (PREFIXES[1],)))]
     assert known.apply_as_deltas(moved) == [
-        SetPeer(WgPeer(KEYS[0], ()), adds=True),
-        SetPeer(WgPeer(KEYS[1], (PREFIXES[1],)), adds=True),
+        SetPeer(WgPeer(KEYS[0], ()), appends_allowed_ips=True),
+        SetPeer(WgPeer(KEYS[1], (PREFIXES[1],)), appends_allowed_ips=True),
     ]
 
 
@@ -69,7 +69,7 @@ def test_ipv4_prefixes_that_people_have_given_to_a_peer_stay_until_a_mesh_needs_
     read = {KEYS[0]: WgPeer(KEYS[0], (other, office, PREFIXES[0]))}
     assert known.load(read)[KEYS[0]].allowed_ips == (PREFIXES[0],)
     assert known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], (PREFIXES[0], office)))]) == [
-        SetPeer(WgPeer(KEYS[0], (office,)), adds=True)
+        SetPeer(WgPeer(KEYS[0], (office,)), appends_allowed_ips=True)
     ]
     assert known.load(read)[KEYS[0]].allowed_ips == (office, PREFIXES[0])
 

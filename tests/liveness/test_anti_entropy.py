@@ -9,7 +9,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import REPAIR_INTERVAL
 from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.model.timeouts import REPAIR_AFTER
+from smeg.model.timeouts import MIN_REPAIR_DELAY
 from smeg.wire import PayloadKind, pack
 from tests.helpers.established_mesh import EstablishedMesh
 from tests.liveness.liveness_bench import FAST, FIRST, LAST, MESH, PEERS, SECOND, OneCore, members
@@ -50,7 +50,7 @@ def test_an_unwatched_sender_of_heartbeats_with_another_replica_is_repaired() ->
     began = node.now
     times = repaired_with(node, stranger, *[others] * 18)
     assert len(times) == 2
-    assert times[0] > began + REPAIR_AFTER
+    assert times[0] > began + MIN_REPAIR_DELAY
     assert times[1] >= times[0] + REPAIR_INTERVAL
 
 
@@ -106,4 +106,4 @@ def test_a_repair_waits_for_the_news_that_a_late_member_has_yet_to_read(lag: flo
     while m.DigestDiffers(MESH.id, PEERS[2]) not in node.emitted and node.now < began + 10:
         node.receive(HeartbeatMessage(0, b"\x01" * 8, 0, lag).pack(PayloadKind.BEAT.value), PEERS[2])
         node.pass_time(0.25)
-    assert node.now - began == pytest.approx(REPAIR_AFTER + lag, abs=0.5)
+    assert node.now - began == pytest.approx(MIN_REPAIR_DELAY + lag, abs=0.5)

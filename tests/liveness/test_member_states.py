@@ -24,7 +24,7 @@ from smeg.liveness.member_states import (
 )
 from smeg.liveness.roll_call import KEPT_EPOCHS
 from smeg.model.membership.rings import Rings
-from smeg.model.timeouts import REPAIR_AFTER
+from smeg.model.timeouts import MIN_REPAIR_DELAY
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import QUICK
 from tests.helpers.variations import long_cases
@@ -404,4 +404,4 @@ def seconds_until_both_know() -> float:
 
 
 def test_an_observer_that_missed_the_flood_learns_of_the_death_by_the_digest() -> None:
-    assert seconds_until_both_know() < REPAIR_AFTER + 2 * HEARTBEAT_INTERVAL
+    assert seconds_until_both_know() < MIN_REPAIR_DELAY + 2 * HEARTBEAT_INTERVAL

@@ -15,7 +15,7 @@ from smeg.liveness.epochs import Epochs
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.roll_call import ANSWER_WINDOW, EPOCH_BURST, SILENT_EPOCHS, RollCall, read
 from smeg.model.membership.members import Ranks
-from smeg.model.timeouts import LATE_STEPS, MAX_SINGLE_DELAY
+from smeg.model.timeouts import MAX_SINGLE_DELAY, QUEUES_PER_ANSWER
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import QUICK
 from tests.helpers.variations import long_cases
@@ -182,7 +182,7 @@ def test_a_stall_shorter_than_the_leaders_time_is_added_to_it() -> None:
     assert node.leader == FIRST
     node.pass_time(SILENT_EPOCHS * HB)
     assert FIRST not in node.pruned, "a node that was late puts its verdict off"
-    node.pass_time(LATE_STEPS * MAX_SINGLE_DELAY)
+    node.pass_time(QUEUES_PER_ANSWER * MAX_SINGLE_DELAY)
     assert FIRST in node.pruned
 
 

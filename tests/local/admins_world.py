@@ -11,7 +11,7 @@ from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind
 from scenarios.simulated.simulation import Host, World
-from smeg.documents.signed_settings import Setting, newest, versions
+from smeg.documents.signed_settings import Setting, highest_versions, versions
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.model.settings import tags
 from smeg.model.settings.tag_merging import read_tags
@@ -69,7 +69,9 @@ class Member(Host):
 
     def port_for_release_3(self) -> int:
         """The port in the highest version that it has."""
-        return port_in(rules_of(newest(self.dashboard.find(MESH).facts.settings.documents.values()).get("rules")).text)
+        return port_in(
+            rules_of(highest_versions(self.dashboard.find(MESH).facts.settings.documents.values()).get("rules")).text
+        )
 
     def tags_of(self, member: Host) -> set[str]:
         rows = self.dashboard.members(MESH)["members"]

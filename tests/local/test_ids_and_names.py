@@ -9,7 +9,7 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import wireguard_text
-from smeg.documents.signed_settings import newest
+from smeg.documents.signed_settings import highest_versions
 from smeg.rules.signed_rules import rules_of
 from tests.local.worlds import quick_mesh, refusal
 
@@ -23,7 +23,9 @@ def take_name(world: World, host: Host, how: str, name: str) -> None:
 
 
 def signed_names(admin: Host) -> dict[str, tuple[str, ...]]:
-    return dict(rules_of(newest(admin.dashboard.find("demo").facts.settings.documents.values()).get("rules")).names)
+    return dict(
+        rules_of(highest_versions(admin.dashboard.find("demo").facts.settings.documents.values()).get("rules")).names
+    )
 
 
 @pytest.mark.slow_variations

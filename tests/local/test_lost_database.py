@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.documents.removes import InviteEnd, NodeEviction, SettingPart
+from smeg.documents.removes import InviteRevocation, NodeEviction, SettingPart
 from smeg.errors import LocalError
 from smeg.membership.repair import Repair
 from tests.local.admins_world import EVERYTHING, MESH, AdminsWorld, Member, text_for
@@ -183,7 +183,7 @@ def test_a_lost_cancellation_stops_admissions_and_leaves_the_rules_in_force():
     other.crash()
     admin.apply(22)
     cancelled = cancelled_token(admin)
-    lose_rows(admin, lambda each: isinstance(each, InviteEnd))
+    lose_rows(admin, lambda each: isinstance(each, InviteRevocation))
     assert (open_port(admin), admits(admin, cancelled)) == (22, False)
 
 

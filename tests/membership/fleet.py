@@ -12,7 +12,7 @@ from random import Random
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, x25519_public
-from smeg.documents.records import RECORD_TERM_SECONDS, OwnRecord
+from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, OwnRecord
 from smeg.documents.signing import document_hash
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
 from smeg.local.record import contents_of
@@ -113,7 +113,7 @@ class Fleet:
 
     def resume_job(self, job: Node, at: Peer) -> None:
         self.living[job.key] = job, at
-        record = job.record(self.wall - WALL, OwnRecord(job.label, ends=self.wall + RECORD_TERM_SECONDS))
+        record = job.record(self.wall - WALL, OwnRecord(job.label, ends=self.wall + EPHEMERAL_LEASE_SECONDS))
         at.receive([*job.certificates, record.raw])
 
     def end_job(self, job: Node, leaves: bool = False) -> None:

@@ -15,7 +15,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.errors import RemoteError
-from smeg.membership.address_book import FROM_THE_DIALLED, AddressBook
+from smeg.membership.address_book import RESPONSE_CHANNELS, AddressBook
 from smeg.messages import Channel
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
@@ -71,13 +71,13 @@ def test_a_member_of_one_mesh_is_a_stranger_in_another(channel: Channel) -> None
 def test_a_dialled_stranger_may_only_answer_in_that_mesh(channel: Channel) -> None:
     made = board()
     made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
-    assert passes(made, STRANGER, HOME.id, channel) == (channel in (Channel.JOIN, *FROM_THE_DIALLED))
+    assert passes(made, STRANGER, HOME.id, channel) == (channel in (Channel.JOIN, *RESPONSE_CHANNELS))
     assert passes(made, STRANGER, WORK.id, channel) == (channel is Channel.JOIN)
 
 
 def test_a_client_is_dialled_only_in_a_network_of_this_host_and_only_if_it_may_be_a_peer() -> None:
     made = board()
-    made.is_near = lambda host: True
+    made.is_on_link = lambda host: True
     assert made.member(HOME.id, CLIENT.key).endpoints == ()
 
     known = changed(HOME.id, FOUNDER, CLIENT).members
@@ -85,9 +85,9 @@ def test_a_client_is_dialled_only_in_a_network_of_this_host_and_only_if_it_may_b
     certified = replace(client.certified, grant=grant(Role.PEER))
     chosen = replace(client, certified=certified, record=replace(client.record, client="chosen"))
     made.members_changed(m.MembersChanged(HOME.id, known.change({CLIENT.key: chosen})))
-    made.is_near = lambda host: False
+    made.is_on_link = lambda host: False
     assert made.member(HOME.id, CLIENT.key).endpoints == ()
-    made.is_near = lambda host: host == "192.0.2.1"
+    made.is_on_link = lambda host: host == "192.0.2.1"
     assert made.member(HOME.id, CLIENT.key).endpoints == (Endpoint("192.0.2.1", 51800),)
     assert made.endpoints_of(curve(CLIENT)) == (), "a refusal there would prove nothing"
 

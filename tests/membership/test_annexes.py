@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.annexes import MAX_AHEAD, Annex, seal_annex
+from smeg.documents.annexes import MAX_COUNTER_LEAD, Annex, seal_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import Document, read
 from smeg.membership import replica as replica_module
@@ -202,10 +202,10 @@ def test_an_annex_of_somebody_unknown_waits_for_its_record() -> None:
 
 def test_an_annex_whose_counter_leaps_is_refused_and_its_author_goes_on() -> None:
     made = store()
-    assert refused(made, AUTHOR.annex("x", MAX_AHEAD + 2).raw) == {"counter-step": 1}
-    assert made.take([AUTHOR.annex("x", MAX_AHEAD + 1).raw]).annexes, "a step may be as large as that"
-    made.take([AUTHOR.record(MAX_AHEAD + 2).raw])
-    assert made.members[AUTHOR.key].record.counter == MAX_AHEAD + 2
+    assert refused(made, AUTHOR.annex("x", MAX_COUNTER_LEAD + 2).raw) == {"counter-step": 1}
+    assert made.take([AUTHOR.annex("x", MAX_COUNTER_LEAD + 1).raw]).annexes, "a step may be as large as that"
+    made.take([AUTHOR.record(MAX_COUNTER_LEAD + 2).raw])
+    assert made.members[AUTHOR.key].record.counter == MAX_COUNTER_LEAD + 2
     assert len(made.replica.sorted_annexes(AUTHOR.key)) == 1
 
 

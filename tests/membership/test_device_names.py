@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
-from smeg.documents.profile import BLANK
+from smeg.documents.profile import EMPTY_PROFILE
 from smeg.model.devices.device_list import LABEL, Device, body
 from smeg.model.membership.members import Members
 from smeg.names.zone import Target, Zone
@@ -22,7 +22,7 @@ from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members
 from tests.routing.routed_meshes import annex
 
 NAMES = ("a", "b", "phone", "printer")
-profiles = st.sampled_from([BLANK, alias("b"), alias("phone")])
+profiles = st.sampled_from([EMPTY_PROFILE, alias("b"), alias("phone")])
 member_tables = st.lists(st.tuples(st.sampled_from(["a", "b", "c"]), profiles), min_size=1, max_size=4).map(members)
 DevicesByPeer = Mapping[NodeKey, tuple[Device, ...]]
 
@@ -112,7 +112,7 @@ def test_the_address_of_a_device_leads_back_to_it_alone(
 
 
 def test_a_device_has_its_name_until_its_time_is_over_or_its_peer_is_gone() -> None:
-    everybody = members([("one", BLANK), ("two", BLANK)])
+    everybody = members([("one", EMPTY_PROFILE), ("two", EMPTY_PROFILE)])
     one, two = everybody
     devices = {one: (device("phone", 1, WALL + 5),), two: (device("printer", 2),)}
     zone = zone_with(everybody, devices)
@@ -133,7 +133,7 @@ def test_a_device_has_its_name_until_its_time_is_over_or_its_peer_is_gone() -> N
 
 
 def test_a_device_takes_no_name_from_a_member_that_comes_later() -> None:
-    everybody = members([("one", BLANK), ("phone", BLANK)])
+    everybody = members([("one", EMPTY_PROFILE), ("phone", EMPTY_PROFILE)])
     one, late = everybody
     zone = zone_with(Members.of({one: everybody[one]}), {one: (device("phone", 1),)})
     address = address_of(device("phone", 1))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.documents.admin_documents import seal_forgetting
+from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.records import MAX_LIST_ENTRIES
 from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
 from smeg.membership.roster import Verdict
@@ -14,7 +14,7 @@ MESH = MadeMesh("forgetting")
 FOUNDER = MESH.founder()
 INVITE = MESH.invite("workers", uses=10)
 DEAD = MESH.joined("dead", INVITE, FOUNDER)
-FORGETTING = seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, [record_of(DEAD.record())], WALL).raw
+FORGETTING = seal_forgotten_records(MESH.id, MESH.admin, MESH.admin_seed, [record_of(DEAD.record())], WALL).raw
 
 
 def test_the_order_of_the_documents_does_not_matter_and_a_newer_record_brings_the_node_back() -> None:
@@ -33,7 +33,7 @@ def test_the_order_of_the_documents_does_not_matter_and_a_newer_record_brings_th
 
 def test_only_an_admin_can_forget() -> None:
     store = NodeLedger(MESH.id)
-    forged = seal_forgetting(MESH.id, MESH.admin, secret("other"), [record_of(DEAD.record())], WALL)
+    forged = seal_forgotten_records(MESH.id, MESH.admin, secret("other"), [record_of(DEAD.record())], WALL)
     store.take([*DEAD.documents(), forged.raw])
     assert DEAD.key in store.members
 
@@ -42,7 +42,7 @@ def test_only_an_admin_can_forget() -> None:
 def test_a_full_list_fits_into_a_document() -> None:
     records = [record_of(DEAD.record(counter)) for counter in range(1, MAX_LIST_ENTRIES + 1)]
     store = NodeLedger(MESH.id)
-    store.take([*DEAD.documents(), seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
+    store.take([*DEAD.documents(), seal_forgotten_records(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
     assert list(store.roster.forgotten) == [DEAD.key]
 
 

@@ -136,7 +136,7 @@ def test_a_dead_member_is_tried_by_a_few_and_not_by_a_quarter_of_all(monkeypatch
 
 def comes_to_know_all(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
     """Whether a member that has lost everything, and is thought dead, knows all members again after five minutes."""
-    monkeypatch.setattr(repair_rounds, "OFFLINE_SHARE", share)
+    monkeypatch.setattr(repair_rounds, "OFFLINE_FRACTION", share)
     nodes = (lost, *living) = (OWN, TALKER, *OTHERS[:3])
     gossip = Gossip({node: core(own=node, known=[lost] if node is lost else nodes, interval=10.0) for node in nodes})
     gossip.think_dead(lost, *living)
@@ -147,7 +147,7 @@ def comes_to_know_all(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
 def is_repaired_beside_the_dead(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
     """One of five members is dead for good, and another one has missed a record. Returns whether it has the record
     after five minutes."""
-    monkeypatch.setattr(repair_rounds, "OFFLINE_SHARE", share)
+    monkeypatch.setattr(repair_rounds, "OFFLINE_FRACTION", share)
     nodes = (dead, missed, writer, *others) = (OWN, TALKER, *OTHERS[:3])
     gossip = Gossip({node: core(own=node, known=nodes, interval=10.0) for node in nodes})
     gossip.think_dead(dead, missed, writer, *others)

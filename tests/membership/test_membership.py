@@ -104,8 +104,8 @@ def repair_request_of(node: Node) -> m.Received:
 def test_the_answers_to_one_member_are_rate_limited(
     request_of: Callable[[Node], m.Received], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(response_limits, "ANSWER_BURST", 40_000.0)
-    monkeypatch.setattr(response_limits, "ANSWER_RATE", 100.0)
+    monkeypatch.setattr(response_limits, "RESPONSE_BURST", 40_000.0)
+    monkeypatch.setattr(response_limits, "RESPONSE_RATE", 100.0)
     made = core()
 
     def answer_bytes(sender: Node, now: float) -> int:

@@ -211,7 +211,7 @@ def test_the_limits_hold_for_thousands_of_askers():
 
     assert sum(limits.try_begin_repair(asker, 0.0) for asker in askers) == TOTAL_REPAIR_BURST
     answered = sum(bool(limits.answer(asker, make, 0.0)) for asker in askers)
-    assert answered == len(made) == response_limits.TOTAL_ANSWER_BURST / 2**20
+    assert answered == len(made) == response_limits.TOTAL_RESPONSE_BURST / 2**20
     assert limits.answer(askers[-1], make, 1.0)
 
 

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.documents.presence_reports import KEY_PREFIX_BYTES, MAX_NAMED, PresenceReport, read_presence_report
+from smeg.documents.presence_reports import KEY_PREFIX_BYTES, MAX_REPORT_ENTRIES, PresenceReport, read_presence_report
 from smeg.documents.records import OwnRecord
 from smeg.membership.presence import YEAR
 from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant
@@ -90,7 +90,7 @@ def test_a_time_limited_member_ends_with_its_certificate() -> None:
 @given(st.binary(max_size=4 + 13 * 10))
 def test_a_malformed_report_is_ignored(packed: bytes) -> None:
     found = read_presence_report(packed)
-    fits = len(packed) >= 4 and (len(packed) - 4) % 10 == 0 and len(packed) <= 4 + 10 * MAX_NAMED
+    fits = len(packed) >= 4 and (len(packed) - 4) % 10 == 0 and len(packed) <= 4 + 10 * MAX_REPORT_ENTRIES
     assert (found is not None) == fits
 
 

@@ -7,7 +7,12 @@ from itertools import permutations
 
 import pytest
 
-from smeg.documents.admin_documents import root_certificate, seal_admin_change, seal_history_list, seal_invite_end
+from smeg.documents.admin_documents import (
+    root_certificate,
+    seal_admin_change,
+    seal_history_list,
+    seal_invite_revocation,
+)
 from smeg.documents.certificates import AdminCertificate, new_node
 from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
@@ -229,6 +234,6 @@ def test_a_confirmed_member_that_is_not_listed_outlasts_the_expiry_of_its_token_
     listed, confirmed, other = (MESH.joined(name, token, FOUNDER) for name in ("listed", "confirmed", "other"))
     store = ledger_with(FOUNDER, listed, confirmed, other)
     at = WALL + 10 if expired else WALL + 9
-    end = seal_invite_end(MESH.id, token.document.hash, MESH.admin, MESH.admin_seed, [listed.key], at)
+    end = seal_invite_revocation(MESH.id, token.document.hash, MESH.admin, MESH.admin_seed, [listed.key], at)
     store.take(document.raw for document in (end, *MESH.confirm([confirmed])))
     assert set(store.members) == {FOUNDER.key, listed.key} | ({confirmed.key} if expired else set())

@@ -60,7 +60,7 @@ def converse(left: DocumentStore, right: DocumentStore) -> tuple[int, int, int]:
             documents += len(payload)
             incomplete = receiver.accept_documents(items, WALL).incomplete
             if incomplete:
-                waiting.append((sender, receiver, receiver.repair.need(sorted(incomplete))))
+                waiting.append((sender, receiver, receiver.repair.request_nodes(sorted(incomplete))))
             continue
         overhead += len(payload)
         waiting.extend((sender, receiver, answer) for answer in receiver.repair.answer(kind, items))
@@ -192,7 +192,7 @@ def test_a_node_is_asked_for_by_the_beginning_of_its_key_and_a_short_one_names_n
         assert store.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [name]) == store.repair.documents([key])
     for nobody in (key[:7], key + b"0", b"", bytes(8)):
         assert store.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [nobody]) == []
-    assert store.repair.need([key]) == pack(PayloadKind.GET_WITH_CERTIFICATES, [key])
+    assert store.repair.request_nodes([key]) == pack(PayloadKind.GET_WITH_CERTIFICATES, [key])
 
 
 # Annexes.

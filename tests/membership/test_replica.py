@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.records import MAX_STEP, Record
+from smeg.documents.records import MAX_COUNTER_STEP, Record
 from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
 from smeg.membership.replica import Outcome, Replica
@@ -99,12 +99,12 @@ def test_a_counter_beyond_its_largest_step_is_refused_and_the_author_can_still_u
     made = Replica()
     for counter in (0, 5):
         with pytest.raises(RemoteError) as refused:
-            made.add_record(record_of(NODE.record(counter + MAX_STEP + 1)))
+            made.add_record(record_of(NODE.record(counter + MAX_COUNTER_STEP + 1)))
         assert refused.value.problem.code == "counter-step"
         made.add_record(record_of(NODE.record(5)))
     assert made.clock() == {NODE.key: 5}
     assert made.add_record(record_of(NODE.record(6))) is Outcome.NEWER
-    assert made.add_record(record_of(NODE.record(6 + MAX_STEP))) is Outcome.NEWER
+    assert made.add_record(record_of(NODE.record(6 + MAX_COUNTER_STEP))) is Outcome.NEWER
 
 
 @pytest.fixture(params=[False, True], ids=["in order", "in reverse"])
@@ -130,7 +130,7 @@ def test_a_leave_ends_a_stay_and_a_newer_certificate_begins_another(in_reverse: 
 
 def test_an_evict_beats_every_record_and_leave_of_its_serial_for_ever(in_reverse: bool) -> None:
     evict = remove_of(MESH.evict(NODE))
-    for counter in (1, 5, MAX_STEP):
+    for counter in (1, 5, MAX_COUNTER_STEP):
         leave = remove_of(NODE.leave(counter + 1))
         documents: list[Record | Remove] = [record_of(NODE.record(counter)), evict, leave]
         assert not present_after(documents, in_reverse, NODE)

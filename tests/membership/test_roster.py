@@ -77,7 +77,7 @@ def definition(store: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
         if stay.label == "usurper" and any(
             other.label == "b2" and not gone(k) and not cut_off(other) for k, other in stay_of.items()
         ):
-            return Verdict.USURPING
+            return Verdict.KEY_CONFLICT
         same_invite = [k for k, s in stay_of.items() if s.invite is not None and s.invite == stay.invite]
         users = [k for k in same_invite if not about(k) and not cut_off(stay_of[k])]
         uses = {universe().mesh.invite("one").document: 1, universe().mesh.invite("three", 3).document: 3}
@@ -237,7 +237,7 @@ def test_a_key_belongs_to_the_node_with_a_proof_whatever_came_first() -> None:
     for nodes in ((victim, double), (double, victim)):
         store = ledger_with(FOUNDER, SECOND, *nodes)
         assert set(store.members) == {FOUNDER.key, SECOND.key, victim.key}
-        assert store.roster.verdict(double.key, WALL) is Verdict.USURPING
+        assert store.roster.verdict(double.key, WALL) is Verdict.KEY_CONFLICT
         store.take([victim.leave(5).raw])
         assert double.key in store.members, "nobody else claims the keys any more"
     # Without any proof, as in release 1, both nodes stay, and the lower key gets the address.

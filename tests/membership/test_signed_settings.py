@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
-from smeg.documents.signed_settings import MAX_VALUE_BYTES, PART_BYTES, newest, seal_setting
+from smeg.documents.signed_settings import MAX_VALUE_BYTES, PART_BYTES, highest_versions, seal_setting
 from smeg.membership.history import entries
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger
 
@@ -23,7 +23,7 @@ def signed(value: bytes, version: int = 1, by: MadeMesh = FIRST, name: str = "ru
 
 
 def value(store: NodeLedger, name: str = "rules") -> bytes | None:
-    found = newest(store.replica.admin_documents.values()).get(name)
+    found = highest_versions(store.replica.admin_documents.values()).get(name)
     return found.value if found is not None else None
 
 

@@ -12,7 +12,13 @@ from smeg.documents.records import OwnRecord
 from smeg.errors import RemoteError
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.state_transfer import INTERRUPTED_AFTER, OVERDUE_AFTER, StateTransfer, read_numbers, read_part
+from smeg.membership.state_transfer import (
+    INTERRUPTED_AFTER,
+    OVERDUE_AFTER,
+    StateTransfer,
+    read_part,
+    read_taken_numbers,
+)
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
@@ -156,6 +162,6 @@ def test_a_peer_that_lacks_documents_lets_nobody_in() -> None:
 
 @pytest.mark.parametrize("items", [[], [bytes(7)], [bytes(3), b""]])
 def test_broken_parts_and_lists_are_refused(items: list[bytes]) -> None:
-    for read in (read_part, read_numbers):
+    for read in (read_part, read_taken_numbers):
         with pytest.raises(RemoteError):
             read(items)

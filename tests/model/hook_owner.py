@@ -6,11 +6,11 @@ import time
 
 from smeg.edges.system.hook_run import HookRun
 from smeg.errors import Problem
-from smeg.model.host_setup.hooks import Hook, command
+from smeg.model.host_setup.hooks import Hook, parse_command
 
 
 def run_hook(line: str) -> Problem | None:
-    run = HookRun(Hook.POST_UP, [command(line)], {}, 60.0, time.monotonic())
+    run = HookRun(Hook.POST_UP, [parse_command(line)], {}, 60.0, time.monotonic())
     while not run.poll(time.monotonic()):
         time.sleep(0.01)
     return run.problem

@@ -17,7 +17,7 @@ from smeg.model.routes.advertised_routes import (
     MAX_ROUTE_BYTES,
     AdvertisedRoute,
     Advertisement,
-    Allowed,
+    GrantLookup,
     Hop,
     check_allowed,
     check_signed,
@@ -34,7 +34,7 @@ SEEDS = [secret(f"bridge {number}") for number in range(5)]
 LAN = IPv6Network("2001:db8:1::/48")
 
 
-def check_advertisement(advertisement: Advertisement, into: str, by: NodeKey, allowed: Allowed) -> None:
+def check_advertisement(advertisement: Advertisement, into: str, by: NodeKey, allowed: GrantLookup) -> None:
     check_signed(advertisement, into, by)
     check_allowed(advertisement, into, by, allowed)
 

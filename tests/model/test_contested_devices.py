@@ -14,7 +14,7 @@ from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device, bodies
 from smeg.model.devices.handshake_reports import MAX_EPOCH, HandshakeReport
-from smeg.model.devices.proofs import device_key, is_proven, proof
+from smeg.model.devices.proofs import create_proof, device_key, is_proven
 from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger
 from tests.helpers.mesh_facts import facts_of
 
@@ -23,7 +23,7 @@ PEERS = sorted((MESH.founder(name, serial=at) for at, name in enumerate("abc", 1
 RIVAL, FIRST, SPARE = PEERS
 SEED = Secret(b"s" * 32)
 KEY = x25519_public(device_key(SEED))
-PROOF = proof(SEED, MESH.id, node_id(FIRST.key))
+PROOF = create_proof(SEED, MESH.id, node_id(FIRST.key))
 
 
 def listing(**details: bytes) -> dict[str, bytes]:
@@ -48,7 +48,7 @@ CLAIMS = [
     bodies([Device("phone", KEY, NEVER)]),
     listing(),
     listing(proof=PROOF),
-    listing(proof=proof(Secret(b"r" * 32), MESH.id, node_id(RIVAL.key))),
+    listing(proof=create_proof(Secret(b"r" * 32), MESH.id, node_id(RIVAL.key))),
 ]
 
 

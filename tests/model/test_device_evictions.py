@@ -12,7 +12,7 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.documents.profile import BLANK
+from smeg.documents.profile import EMPTY_PROFILE
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
@@ -95,7 +95,7 @@ def test_an_admin_of_another_mesh_and_one_that_the_root_does_not_know_evict_nobo
 
 
 def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expires() -> None:
-    everybody = members([("one", BLANK), ("two", BLANK)])
+    everybody = members([("one", EMPTY_PROFILE), ("two", EMPTY_PROFILE)])
     one, two = everybody
     gone = frozenset({PHONE.wireguard})
     published = annexes({one: {STATIC: body((PHONE, LAPTOP))}, two: {LABEL: signed_by(HOME, gone)}})
@@ -113,7 +113,7 @@ def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expire
 
 
 def test_a_device_is_named_by_its_name_its_peer_too_or_its_address() -> None:
-    everybody = members([("one", alias("web")), ("two", BLANK)])
+    everybody = members([("one", alias("web")), ("two", EMPTY_PROFILE)])
     one, two = everybody
     by_name = {everybody[key].record.name: key for key in (one, two)}
     again = replace(PHONE, wireguard=b"\3" * 32)
@@ -133,7 +133,7 @@ def test_a_device_is_named_by_its_name_its_peer_too_or_its_address() -> None:
 
 
 def test_a_member_goes_before_a_device_of_its_name() -> None:
-    everybody = members([("one", BLANK), ("phone", BLANK)])
+    everybody = members([("one", EMPTY_PROFILE), ("phone", EMPTY_PROFILE)])
     one, _ = everybody
     published = annexes({one: {STATIC: body((PHONE,))}})
     devices = facts_of(HOME.id, everybody, published).devices

@@ -16,7 +16,7 @@ from actors.node.config_file import read_config
 from smeg.edges.system.command_sequence import MAX_OUTPUT
 from smeg.edges.system.hook_run import HookRun, check_trusted
 from smeg.errors import LocalError
-from smeg.model.host_setup.hooks import Command, Hook, HookPolicy, Hooks, command
+from smeg.model.host_setup.hooks import Command, Hook, HookPolicy, Hooks, parse_command
 from tests.helpers.builders import QUICK
 from tests.helpers.child_calls import call_in_child
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
@@ -39,14 +39,14 @@ as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files
 def test_quoted_words_stay_what_they_are(words: list[str]) -> None:
     line = shlex.join(["/bin/echo", *words])
     if not set(words) & {"|", "||", "&", "&&", ";", ">", ">>", "<", "2>", "2>&1"}:
-        assert command(line).words == ("/bin/echo", *words)
-        assert command(str(command(line))) == command(line)
+        assert parse_command(line).words == ("/bin/echo", *words)
+        assert parse_command(str(parse_command(line))) == parse_command(line)
 
 
 @pytest.mark.parametrize("line", ["", "echo", "./echo", "/bin/echo 'a", "/bin/a ; /bin/b", "/bin/a > /tmp/b"])
 def test_a_line_that_is_no_command_without_a_shell_is_refused(line: str) -> None:
     with pytest.raises(ValueError, match=r"\w"):
-        command(line)
+        parse_command(line)
 
 
 def test_the_interface_is_filled_in_and_a_mesh_may_have_its_own_hooks() -> None:
@@ -63,7 +63,7 @@ def test_the_interface_is_filled_in_and_a_mesh_may_have_its_own_hooks() -> None:
 
 
 def ended(*commands: str, limit: float = LONG, **environment: str) -> HookRun:
-    run = HookRun(Hook.POST_UP, [command(each) for each in commands], environment, limit, time.monotonic())
+    run = HookRun(Hook.POST_UP, [parse_command(each) for each in commands], environment, limit, time.monotonic())
     wait_for("it ends", lambda: run.poll(time.monotonic()), LONG)
     return run
 
@@ -140,7 +140,7 @@ def test_long_output_is_cut() -> None:
 
 
 def test_a_poll_does_not_block_and_closing_kills_the_command() -> None:
-    run = HookRun(Hook.PRE_UP, [command("/bin/sleep 300")], {}, LONG, 0.0)
+    run = HookRun(Hook.PRE_UP, [parse_command("/bin/sleep 300")], {}, LONG, 0.0)
     assert not run.poll(1.0)
     running = run._running
     assert running is not None

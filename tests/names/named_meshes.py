@@ -9,7 +9,7 @@ from ipaddress import IPv6Address
 from smeg import messages as m
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.documents.profile import BLANK, NodeProfile
+from smeg.documents.profile import EMPTY_PROFILE, NodeProfile
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.membership.members import Members
 from smeg.names.zone import Zone
@@ -22,7 +22,7 @@ HOME = MadeMesh("home of names")
 
 
 @cache
-def member(mesh: str, number: int, name: str, profile: NodeProfile = BLANK) -> Member:
+def member(mesh: str, number: int, name: str, profile: NodeProfile = EMPTY_PROFILE) -> Member:
     """The same number in one mesh is always the same node, whatever its name is."""
     made = MadeMesh(mesh)
     node = made.founder(f"node {number}")

@@ -13,19 +13,19 @@ from dns.rdatatype import RdataType
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.profile import BLANK, NodeProfile, Service
+from smeg.documents.profile import EMPTY_PROFILE, NodeProfile, Service
 from smeg.names.dns_messages import BURST, DEFAULT_UDP_SIZE, MAX_CACHED, MAX_UDP_SIZE, TTL, UNCACHED_COST, Responder
 from smeg.names.zone_meshes import Name, reverse_name
 from tests.helpers.builders import QUICK
 from tests.names.named_meshes import alias, labels, members, show, zone_of
 
 WEB = Service("http", 8080, text=("path=/", "flag"))
-MANY = [("node", BLANK)] * 40
+MANY = [("node", EMPTY_PROFILE)] * 40
 EVERYBODY = members(
     [
         ("paris", NodeProfile("web", "the site", (WEB, Service("sip", 5060, "udp")))),
         ("lyon", alias("db")),
-        ("lyon", BLANK),
+        ("lyon", EMPTY_PROFILE),
     ]
 )
 ZONE = zone_of(EVERYBODY)
@@ -134,7 +134,7 @@ def test_a_cached_answer_equals_a_fresh_one(asked: list[dns.message.Message]) ->
 
 
 def test_a_change_of_the_zone_clears_the_cache() -> None:
-    zone = zone_of(members([("a", BLANK)]))
+    zone = zone_of(members([("a", EMPTY_PROFILE)]))
     responder = Responder(zone)
     assert ask(question("b.home.smeg"), responder=responder).rcode() == dns.rcode.NXDOMAIN
     show(zone, members([("a", alias("b"))]))

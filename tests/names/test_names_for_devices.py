@@ -8,7 +8,7 @@ import dns.message
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.documents.profile import BLANK
+from smeg.documents.profile import EMPTY_PROFILE
 from smeg.documents.records import Route
 from smeg.names.device_names import NamesForDevices
 from tests.helpers.builders import MadeMesh
@@ -24,7 +24,7 @@ def names_of(*meshes: tuple[MadeMesh, str, str], bridged: tuple[MadeMesh, ...] =
     names = NamesForDevices(("internal",))
     for mesh, name, called in meshes:
         names.update(m.MeshStarted(mesh.id, name, "fd00::1", "smeg-x"))
-        names.update(facts_changed(mesh.id, members([(each, BLANK) for each in called.split()], mesh.label)))
+        names.update(facts_changed(mesh.id, members([(each, EMPTY_PROFILE) for each in called.split()], mesh.label)))
     names.update(m.RoutesChanged(HOME.id, (), tuple(Route(overlay_prefix(each.id), BRIDGE) for each in bridged)))
     return names
 

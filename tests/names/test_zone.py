@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.documents.profile import BLANK, NodeProfile, Service
+from smeg.documents.profile import EMPTY_PROFILE, NodeProfile, Service
 from smeg.documents.records import Member
 from smeg.model.membership.members import Members
 from smeg.names.index import MAX_MEMBERS, MeshNames
@@ -156,7 +156,7 @@ def test_services_are_where_their_nodes_are_and_the_mesh_lists_those_of_the_livi
 
 
 def test_of_thousands_who_share_a_name_the_first_few_are_answered() -> None:
-    everybody = members([("node", BLANK)] * (MAX_MEMBERS + 4))
+    everybody = members([("node", EMPTY_PROFILE)] * (MAX_MEMBERS + 4))
     keys = list(everybody)
     assert addresses(zone_of(everybody), "node.home.smeg") == [everybody[key].address for key in keys[:MAX_MEMBERS]]
     zone = zone_of(everybody, keys[1:])
@@ -196,11 +196,11 @@ def test_a_name_with_names_below_it_exists(text: str) -> None:
 
 @pytest.mark.parametrize("text", ["", "com", "smeg.com", "home.smeg.net", "arpa", "ip6.arpa", "d.f.ip6.arpa"])
 def test_a_name_outside_the_zone_is_not_answered(text: str) -> None:
-    assert zone_of(members([("a", BLANK)])).find(labels(text) if text else ()) is None
+    assert zone_of(members([("a", EMPTY_PROFILE)])).find(labels(text) if text else ()) is None
 
 
 def test_an_address_outside_the_mesh_is_refused_and_an_unused_one_does_not_exist() -> None:
-    everybody = members([("a", BLANK)])
+    everybody = members([("a", EMPTY_PROFILE)])
     zone = zone_of(everybody)
     address = next(iter(everybody.values())).address
     assert zone.find(reverse_name(IPv6Address(int(address) ^ 1 << 64))) is None
@@ -217,7 +217,7 @@ def test_an_address_outside_the_mesh_is_refused_and_an_unused_one_does_not_exist
 
 
 def test_members_and_this_host_itself_may_ask_and_nobody_else() -> None:
-    everybody = members([("a", BLANK)])
+    everybody = members([("a", EMPTY_PROFILE)])
     zone = zone_of(everybody)
     address = next(iter(everybody.values())).address
     assert zone.allows_client(address)
@@ -229,7 +229,7 @@ def test_members_and_this_host_itself_may_ask_and_nobody_else() -> None:
 
 def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> None:
     zone = Zone([SERVER])
-    everybody = members([("a", BLANK)])
+    everybody = members([("a", EMPTY_PROFILE)])
     zone.update(facts_changed(HOME.id, everybody))
     assert addresses(zone, f"a.{HOME.id}.smeg") == []
     zone.update(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"))
@@ -241,8 +241,8 @@ def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> 
 
 def test_two_meshes_with_the_same_name_are_found_only_by_their_ids() -> None:
     other = MadeMesh("another home")
-    zone = zone_of(members([("a", BLANK)]))
-    show(zone, members([("a", BLANK)], other.label), (), other)
+    zone = zone_of(members([("a", EMPTY_PROFILE)]))
+    show(zone, members([("a", EMPTY_PROFILE)], other.label), (), other)
     assert addresses(zone, "a.home.smeg") == []
     for mesh in (HOME, other):
         (address,) = addresses(zone, f"a.{mesh.id}.smeg")
@@ -256,8 +256,8 @@ def test_two_meshes_with_the_same_name_are_found_only_by_their_ids() -> None:
 
 def test_a_mesh_called_as_another_ones_id_takes_nothing_from_it() -> None:
     other = MadeMesh("another home")
-    zone = zone_of(members([("a", BLANK)]))
-    show(zone, members([("a", BLANK)], other.label), (), other, HOME.id)
+    zone = zone_of(members([("a", EMPTY_PROFILE)]))
+    show(zone, members([("a", EMPTY_PROFILE)], other.label), (), other, HOME.id)
     (address,) = addresses(zone, f"a.{HOME.id}.smeg")
     assert address in overlay_prefix(HOME.id)
 
@@ -272,7 +272,7 @@ def test_an_index_reports_whether_the_members_have_changed() -> None:
 
 def test_the_zone_may_have_another_name() -> None:
     zone = Zone([SERVER], labels("corp.internal"))
-    show(zone, members([("a", BLANK)]))
+    show(zone, members([("a", EMPTY_PROFILE)]))
     assert len(addresses(zone, "a.home.corp.internal")) == 1
     assert zone.find(labels("a.home.smeg")) is None
     assert zone.find(labels("a.home.internal")) is None

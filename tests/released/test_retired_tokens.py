@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from smeg.documents.removes import ExpiredTokens, InviteEnd
+from smeg.documents.removes import ExpiredTokens, InviteRevocation
 from tests.local.token_steps import days_later, invite, newcomer, run_job, store
 from tests.local.worlds import formed_mesh
 from tests.released import programs
@@ -37,7 +37,7 @@ def test_an_older_release_has_the_same_replica(release: int, tmp_path: Path) -> 
     newcomer(world).ask("join-mesh", token=invite(admin, ephemeral=False, uses=2, tags=["server"]))
     days_later(world)
     today = store(member)
-    assert {ExpiredTokens, InviteEnd} <= set(map(type, today.replica.admin_documents.values()))
+    assert {ExpiredTokens, InviteRevocation} <= set(map(type, today.replica.admin_documents.values()))
     given = json.dumps([today.mesh, member.runtime.wall(), [raw.hex() for raw in today.documents()]])
     python = programs.python(programs.install(release, tmp_path))
     done = subprocess.run([python, "-c", READ], input=given, cwd=tmp_path, capture_output=True, text=True)

@@ -19,7 +19,7 @@ from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.system.user_files import read_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
-from smeg.model.per_mesh_config import of_mesh
+from smeg.model.per_mesh_config import entry_for_mesh
 from smeg.steps.configuring import default_config
 from smeg.steps.polling import poll_for
 
@@ -80,7 +80,7 @@ def _updated_text(path: Path, values: Mapping[str, str], mesh: MeshName | None) 
 def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: str) -> str:
     """`text` with one key set in the mesh's entry under `meshes:`. Raises `LocalError` if that would break the YAML."""
     entries = {entry: entry for entry in parse(text, str(path), default_config()).meshes}
-    entry = of_mesh(entries, mesh["id"], mesh["name"]) or mesh["name"]
+    entry = entry_for_mesh(entries, mesh["id"], mesh["name"]) or mesh["name"]
     updated = with_mesh_key(text, entry, name, value)
     try:
         parse(updated, str(path), default_config())

@@ -28,7 +28,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.members import MemberRow
 from smeg.commands.meshes import JOIN_MESH, OtherTags
 from smeg.config.foreign_files import detect_foreign_file
-from smeg.documents.pasted_tokens import bare_token, token_length
+from smeg.documents.pasted_tokens import extract_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import Code, is_code, parse_code
@@ -135,7 +135,7 @@ def _read_token(source: str | None) -> str:
         data = _read_file(source)
     text = decode(data)
     _reject_other_formats("the input", text)
-    token = bare_token(text)
+    token = extract_token(text)
     hint = "give only the text that `smeg-cli invite` printed"
     if len(token) > MAX_TOKEN:
         raise LocalError("token-unreadable", "the input is too long to be a token", hint)
@@ -205,7 +205,7 @@ def _read_pasted(terminal: int) -> bytes:
 
 
 def _is_complete(data: bytes) -> bool:
-    token = bare_token(decode(data))
+    token = extract_token(decode(data))
     length = token_length(token)
     return length is not None and len(token) >= length
 

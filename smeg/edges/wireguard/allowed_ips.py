@@ -69,12 +69,12 @@ class AllowedIps:
                 case RemovePeer(key):
                     deltas.append(operation)
                     self._release(key, self._by_peer.pop(key, ()))
-                case SetPeer(peer, adds):
+                case SetPeer(peer, appends_allowed_ips):
                     key = peer.public_key
                     old = self._by_peer.get(key, ())
-                    new = tuple(dict.fromkeys((*old, *peer.allowed_ips))) if adds else peer.allowed_ips
+                    new = tuple(dict.fromkeys((*old, *peer.allowed_ips))) if appends_allowed_ips else peer.allowed_ips
                     added, removed = sorted(set(new) - set(old)), sorted(set(old) - set(new))
-                    delta = SetPeer(replace(peer, allowed_ips=tuple(added)), adds=True)
+                    delta = SetPeer(replace(peer, allowed_ips=tuple(added)), appends_allowed_ips=True)
                     deltas.append(delta if key in self._by_peer else operation)
                     self._release(key, removed)
                     self._assign(key, new)

@@ -16,7 +16,14 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
-from smeg.documents.certificates import TERM, AdminCertificate, Grant, NodeCertificate, Renewal, new_node
+from smeg.documents.certificates import (
+    CERTIFICATE_LIFETIME,
+    AdminCertificate,
+    Grant,
+    NodeCertificate,
+    Renewal,
+    new_node,
+)
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -260,7 +267,7 @@ class CertificateRenewer(Behaviour):
     def _renew_expiring(self, admin: AdminCertificate) -> None:
         """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex."""
         wall = self._context.wall()
-        until = min(wall + TERM, admin.grant.expires)
+        until = min(wall + CERTIFICATE_LIFETIME, admin.grant.expires)
         is_responsible_for = self._renews_predicate()
         due = [
             member

@@ -92,9 +92,9 @@ class DnsRecordCommands:
     @method_handles(REMOVE_NAME)
     def remove(self, arguments: RecordArguments) -> Change[ChangedName]:
         self._context.authority.require_admin()
-        key, decisions = self._parse_key(arguments["name"]), self._directory.facts.settings.merged_names.decisions
+        key, writes = self._parse_key(arguments["name"]), self._directory.facts.settings.merged_names.writes
         # A split DNS domain may have a single label, such as `lan`.
-        known = [decisions[each] for each in (key, f"{key}.") if each in decisions and (each == key or "." not in key)]
+        known = [writes[each] for each in (key, f"{key}.") if each in writes and (each == key or "." not in key)]
         if not known:
             message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
@@ -144,7 +144,7 @@ class DnsRecordCommands:
     def _sign_decision(self, key: str, name: DnsRecord | None) -> Change[ChangedName]:
         """Sign the record, or a tombstone if `name` is None. An unchanged one is signed only to resolve a conflict."""
         signer, merged = self._context.setting_signer, self._directory.facts.settings.merged_names
-        before = merged.decisions.get(key)
+        before = merged.writes.get(key)
         response = ChangedName(
             name=self._full_name(key),
             domain=name.base if name is not None and name.is_outside else None,
@@ -160,10 +160,10 @@ class DnsRecordCommands:
         at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
 
         def value(number: int) -> bytes:
-            decisions = {**merged.decisions, key: RecordWrite(key, name, (admin, number), at)}
-            packed = pack(decisions)
+            writes = {**merged.writes, key: RecordWrite(key, name, (admin, number), at)}
+            packed = pack(writes)
             if len(packed) > MAX_VALUE_BYTES:
-                packed = pack({its_key: each for its_key, each in decisions.items() if each.name is not None})
+                packed = pack({its_key: each for its_key, each in writes.items() if each.name is not None})
             if len(packed) > MAX_VALUE_BYTES:
                 raise _too_many(f"the DNS records would take more than {MAX_VALUE_BYTES} bytes")
             return packed
@@ -193,5 +193,5 @@ def _too_many(message: str) -> LocalError:
 def _check_limits(names: DnsRecords) -> None:
     if len(names.by_key) > MAX_NAMES:
         raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
-    if len(names.outside_domains()) > MAX_DOMAINS:
+    if len(names.external_domains()) > MAX_DOMAINS:
         raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")

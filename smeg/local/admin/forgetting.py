@@ -15,7 +15,7 @@ from smeg.commands.members import FORGET, ForgetRequest, Forgotten
 from smeg.commands.values import NodeName
 from smeg.core import Message
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import seal_forgetting
+from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.certificates import Role
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.tokens import MAX_CONTACTS
@@ -47,7 +47,7 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
         raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
     records = [member.record for member in chosen] if not arguments.get("dry_run") else []
     batches = (records[at : at + MAX_LIST_ENTRIES] for at in range(0, len(records), MAX_LIST_ENTRIES))
-    documents = [seal_forgetting(context.mesh, admin.document, seed, batch, wall).raw for batch in batches]
+    documents = [seal_forgotten_records(context.mesh, admin.document, seed, batch, wall).raw for batch in batches]
     live = (member for key, member in directory.members.items() if not directory.is_pruned(key))
     response: Forgotten = {
         "forgotten": _names(chosen),

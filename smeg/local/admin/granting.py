@@ -12,7 +12,7 @@ from ipaddress import IPv6Network
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import MemberPermissions
 from smeg.documents.addresses import node_id
-from smeg.documents.certificates import TERM, Grant, Role
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, Role
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
@@ -59,7 +59,7 @@ class GrantCommands:
         # The offer takes effect by itself, so it comes after everything that may refuse the command.
         if after != before:
             # The certificate gets a full lifetime, unless the admin's certificate expires earlier.
-            until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
+            until = min(max(after.expires, context.wall() + CERTIFICATE_LIFETIME), admin.grant.expires)
             self._renewer.offer(member, replace(after, expires=until))
         elif not documents:
             context.committer.check_written()

@@ -29,12 +29,12 @@ from smeg.commands.invitations import (
 from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import is_expiry, seal_invite_end
+from smeg.documents.admin_documents import is_expiry, seal_invite_revocation
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.removes import Revocation
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
 from smeg.local.admin.granting import grant_as_json
@@ -197,7 +197,7 @@ def _sign_closing(context: MeshContext, key: bytes, staying: Collection[NodeKey]
         )
         raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
     token = TokenSummary.of(_invites(context.directory)[key])
-    end = seal_invite_end(context.mesh, key, admin.document, seed, staying, context.wall(), token)
+    end = seal_invite_revocation(context.mesh, key, admin.document, seed, staying, context.wall(), token)
     return admin.document.raw, end.raw
 
 

@@ -77,7 +77,7 @@ class TargetFinder:
         if isinstance(address, IPv6Address):
             hint = "give a member, or the IPv4 address of a machine in a shared subnet"
             raise LocalError("bad-argument", f"no member has the address {address}", hint)
-        found = [each for each in self._context.facts.sites.machines_at(address) if site in ("", each.site)]
+        found = [each for each in self._context.facts.sites.hosts_at(address) if site in ("", each.site)]
         if not found:
             where = f" at the site {site[:63]}" if site else ""
             message = f"{address} is not a member's address, and is in no shared subnet{where} that members can reach"

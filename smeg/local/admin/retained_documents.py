@@ -12,7 +12,7 @@ from enum import IntEnum
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES
-from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteEnd, NodeEviction, SettingPart
+from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteRevocation, NodeEviction, SettingPart
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings import tags
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting
@@ -54,9 +54,9 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
     surviving_invites = used | {key for key, each in invites if each.issuer not in certificates}
     used_tags = set(map(tags.invitation_setting_name, used))
     for document in directory.facts.settings.documents.values():
-        made_at = document.made_at if isinstance(document, SettingPart) else document.at
-        if document.by in certificates and made_at <= until:
-            ranked.append((_rank(document, nodes, surviving_invites, used_tags), made_at, document.hash))
+        original_at = document.original_at if isinstance(document, SettingPart) else document.at
+        if document.by in certificates and original_at <= until:
+            ranked.append((_rank(document, nodes, surviving_invites, used_tags), original_at, document.hash))
     # Some setting changes survive only as copies that other admins have re-signed.
     for part in directory.documents(SettingPart):
         original = part.causal_context.original if part.causal_context is not None else None
@@ -80,7 +80,7 @@ def _rank(
             return _Rank.UNUSED_TOKEN
         case SettingPart() if (kind := kind_of_setting(document.setting)) is not None:
             return _RANKS[kind.importance]
-        case InviteEnd():
+        case InviteRevocation():
             return _Rank.REVOCATION if document.invite in surviving_invites else _Rank.UNUSED_TOKEN
         case NodeEviction() if document.subject in nodes:
             return _Rank.REVOCATION

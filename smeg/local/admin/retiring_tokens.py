@@ -16,7 +16,7 @@ from smeg.documents.certificates import InviteCertificate
 from smeg.documents.presence_reports import DAY
 from smeg.documents.records import MAX_LIST_ENTRIES, PREFIX_BYTES
 from smeg.documents.removes import ExpiredTokens
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext

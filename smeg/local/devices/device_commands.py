@@ -31,7 +31,7 @@ from smeg.commands.devices import (
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address, overlay_prefix
-from smeg.documents.certificates import TERM, Role
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.changes import Change
@@ -84,7 +84,7 @@ class DeviceCommands:
     def add(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
         publisher, wall = self._context.publisher, self._context.wall()
         # A member may stay after its certificate has expired.
-        until = publisher.certified.expires if publisher.certified.expires > wall else wall + TERM
+        until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
         return self._add_change(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
 
     @method_handles(ADD_DEVICE)

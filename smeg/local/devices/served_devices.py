@@ -1,6 +1,6 @@
 """Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
-Of a device's two peers, the one with the higher epoch number (`turn`) is active. When the device connects to the
+Of a device's two peers, the one with the higher epoch number (`epoch`) is active. When the device connects to the
 standby peer, that peer takes over by raising its epoch. Epochs and handshake times (`HandshakeReport`) are published in
 an annex, which also preserves them across a restart. It changes on each connect or disconnect, and otherwise hourly.
 """
@@ -65,7 +65,7 @@ class ServedDevices(Behaviour):
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = own_keys | {client.wireguard for client in context.backup_devices}
         standby = {
-            client.wireguard: published_report(directory.facts.annexes, peer, client.wireguard).turn
+            client.wireguard: published_report(directory.facts.annexes, peer, client.wireguard).epoch
             for peer, client in devices
             if client.wireguard in keys and peer != directory.own and self._has_two_peers(client)
         }
@@ -98,20 +98,20 @@ class ServedDevices(Behaviour):
         """After a restart, or the loss of the database, only the published annex has the last sighting."""
         published = published_report(self._directory.facts.annexes, self._directory.own, key)
         last = self._sightings.get(key, NO_HANDSHAKE)
-        return published if last == NO_HANDSHAKE or published.turn > last.turn else last
+        return published if last == NO_HANDSHAKE or published.epoch > last.epoch else last
 
     def _advance_sighting(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
-        turn, other_turn = last.turn, self._served.standby.get(key)
-        if other_turn is not None and self._seen.calling.get(key) == other_turn and turn <= other_turn:
+        epoch, other_turn = last.epoch, self._served.standby.get(key)
+        if other_turn is not None and self._seen.connected_standby.get(key) == other_turn and epoch <= other_turn:
             if self._takeovers.take(key, now):
-                turn = min(other_turn + 1, MAX_EPOCH)
+                epoch = min(other_turn + 1, MAX_EPOCH)
             else:
                 self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
         at = self._seen.handshakes.get(key, last.at)
         remaining = at + GONE_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:
             self._schedule_update(now + remaining)
-        return HandshakeReport(turn, at, remaining > 0)
+        return HandshakeReport(epoch, at, remaining > 0)
 
     def _schedule_update(self, at: float) -> None:
         self._update_at = at if self._update_at is None else min(self._update_at, at)
@@ -133,7 +133,7 @@ class ServedDevices(Behaviour):
 
 
 def _is_worth_publishing(before: HandshakeReport, now: HandshakeReport) -> bool:
-    return (before.turn, before.connected) != (now.turn, now.connected) or abs(now.at - before.at) >= REFRESH_SECONDS
+    return (before.epoch, before.connected) != (now.epoch, now.connected) or abs(now.at - before.at) >= REFRESH_SECONDS
 
 
 def _too_many(backed_up: int) -> Iterator[Problem]:

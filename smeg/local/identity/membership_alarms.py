@@ -37,7 +37,7 @@ _PROBLEMS = {
         "this node is no longer in {mesh}: its token had expired, or the member that admitted it, or one with the same "
         "token, was evicted",
     ),
-    Verdict.USURPING: (
+    Verdict.KEY_CONFLICT: (
         KEYS_ALREADY_IN_USE,
         "another member of {mesh} has proven that it holds the keys of this node",
     ),

@@ -15,8 +15,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import (
     DAY,
     KEY_PREFIX_BYTES,
-    MAX_NAMED,
-    MAX_NAMED_UP,
+    MAX_ONLINE_ENTRIES,
+    MAX_REPORT_ENTRIES,
     PresenceReport,
     read_presence_report,
 )
@@ -116,7 +116,7 @@ class PresenceReporter(Behaviour):
                 seen_days[key[:KEY_PREFIX_BYTES]] = day
             if day == today:
                 up_count += 1
-            if up_count == MAX_NAMED_UP or len(seen_days) == MAX_NAMED:
+            if up_count == MAX_ONLINE_ENTRIES or len(seen_days) == MAX_REPORT_ENTRIES:
                 return seen_days
         return {**seen_days, self._own[:KEY_PREFIX_BYTES]: today}
 

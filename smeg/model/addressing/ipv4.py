@@ -88,7 +88,7 @@ def is_private(network: IPv4Network) -> bool:
     return any(map(network.subnet_of, PRIVATE))
 
 
-def static_client_network(mesh: str) -> IPv4Network:
+def exported_device_network(mesh: str) -> IPv4Network:
     """The network for devices from `export --static`: the last quarter of the derived network, even if an admin has set
     another. Their peer NATs these addresses, so no other node sees them. Other devices: `devices/numbers.py`."""
     return last_quarter(derived_network(mesh))
@@ -100,7 +100,7 @@ def last_quarter(network: IPv4Network) -> IPv4Network:
 
 def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
     drawn = int.from_bytes(blake2b(wireguard, digest_size=4, person=b"smeg-ipv4-phone").digest(), "big")
-    return static_client_network(mesh)[1 + drawn % _STATIC_CLIENTS]
+    return exported_device_network(mesh)[1 + drawn % _STATIC_CLIENTS]
 
 
 def resolve_numbers(

@@ -180,7 +180,7 @@ def _serving_peer(
     first: NodeKey, client: Device, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> NodeKey:
     spare, key = backup_peer_of(client, members), client.wireguard
-    if spare is None or published_report(annexes, spare, key).turn <= published_report(annexes, first, key).turn:
+    if spare is None or published_report(annexes, spare, key).epoch <= published_report(annexes, first, key).epoch:
         return first
     return spare
 

@@ -1,8 +1,8 @@
 """Packs the annex in which a peer reports its devices' handshakes, and claims to serve them.
 
-A device may have a primary and a backup peer. The one with the higher epoch (`turn`) serves it, and the primary if both
-are equal. A peer to which the device connects while the other serves it raises its epoch above the other's. No clocks
-are compared, and the other peer need not be alive.
+A device may have a primary and a backup peer. The one with the higher epoch (`epoch`) serves it, and the primary if
+both are equal. A peer to which the device connects while the other serves it raises its epoch above the other's. No
+clocks are compared, and the other peer need not be alive.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
 
 
 class HandshakeReport(Struct, frozen=True):
-    turn: int = 0
+    epoch: int = 0
     at: int = 0
     """The time of a handshake in seconds since 1970; 0 if there was none. It is the last one unless `connected`."""
     connected: bool = False
@@ -37,7 +37,7 @@ NO_HANDSHAKE = HandshakeReport()
 def body(sightings: Mapping[bytes, HandshakeReport]) -> bytes:
     """The body of the annex, from the sightings by the devices' keys."""
     seen = sorted((key, each) for key, each in sightings.items() if each != NO_HANDSHAKE)
-    return b"".join(_ENTRY.pack(key, each.turn, each.at % 2**32, each.connected) for key, each in seen)
+    return b"".join(_ENTRY.pack(key, each.epoch, each.at % 2**32, each.connected) for key, each in seen)
 
 
 def published_report(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> HandshakeReport:

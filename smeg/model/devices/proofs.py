@@ -24,7 +24,7 @@ def device_key(seed: Secret) -> Secret:
     return Secret(crypto_sign_ed25519_sk_to_curve25519(crypto_sign_seed_keypair(seed.reveal())[1]))
 
 
-def proof(seed: Secret, mesh: str, peer_id: str) -> bytes:
+def create_proof(seed: Secret, mesh: str, peer_id: str) -> bytes:
     """The Ed25519 public key, followed by its signature."""
     return node_key(seed) + sign(seed, _signed(mesh, peer_id))
 

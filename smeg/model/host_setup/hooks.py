@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from smeg.model.per_mesh_config import of_mesh
+from smeg.model.per_mesh_config import entry_for_mesh
 from smeg.replacing import replace
 
 MAX_COMMANDS = 8
@@ -43,7 +43,7 @@ class Command:
         return shlex.join(self.words)
 
 
-def command(text: str) -> Command:
+def parse_command(text: str) -> Command:
     """Split a line into words. Raises `ValueError`, which says what is wrong with the line."""
     try:
         words = tuple(shlex.split(text))
@@ -85,7 +85,7 @@ class HookPolicy:
     """The hooks of single meshes, by name or id, where they differ from `general`."""
 
     def of(self, mesh: str, name: str) -> Hooks:
-        return of_mesh(self.meshes, mesh, name) or self.general
+        return entry_for_mesh(self.meshes, mesh, name) or self.general
 
     def with_variables(self, mesh: str, name: str, node_name: str) -> Hooks:
         """The hooks of a mesh, with the variables that name the mesh and this node."""
@@ -97,7 +97,7 @@ class HookPolicy:
         return any(hooks.commands for hooks in (self.general, *self.meshes.values()))
 
     @property
-    def any_at_end(self) -> bool:
+    def has_down_commands(self) -> bool:
         """Whether there are commands to run when an interface goes down."""
         every = (self.general, *self.meshes.values())
         return any(hooks.commands.get(hook) for hooks in every for hook in (Hook.PRE_DOWN, Hook.POST_DOWN))

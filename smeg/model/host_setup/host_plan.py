@@ -68,7 +68,7 @@ class MeshOnHost(Struct, frozen=True):
     """The addresses of the `devices` that send all their traffic here."""
     foreign_devices: tuple[Network, ...] = ()
     """The addresses of the `exit_devices` that other peers have added. Any peer can name this host as a backup peer."""
-    has_older_exit: bool = False
+    has_legacy_exit: bool = False
     """Whether this host uses an exit here that does not know the IPv4 addresses of the `exit_devices`."""
     forwards_between_members: bool = False
     is_bridged: bool = False

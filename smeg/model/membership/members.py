@@ -185,7 +185,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def _obeys_declared_clients(self) -> bool:
-        return not self.has_release_1_member and len(self._declared_clients) < self._possible_peers
+        return not self.has_v0_1_member and len(self._declared_clients) < self._possible_peers
 
     def _role_changes(self, changed: Mapping[NodeKey, Member | None], before: Members) -> dict[NodeKey, Member]:
         """The members whose `acts_as_client` has to change, with the new value.
@@ -242,7 +242,7 @@ class Members(Mapping[NodeKey, Member]):
         return self._table
 
     @property
-    def has_release_1_member(self) -> bool:
+    def has_v0_1_member(self) -> bool:
         """Whether any member runs release 0.1, which supports less of the gossip protocol."""
         return self._oldest_protocol < Since.ROLES_AND_OBSERVERS
 

@@ -64,7 +64,7 @@ class Hop(Struct, frozen=True):
         fixed = _HOP.pack(_mesh_bytes(self.mesh), self.node, self.near, self.far, self.weight, self.mask)
         return fixed + _text(self.name) + _text(self.mesh_name)
 
-    def covered(self, prefix: IPv6Network, into: str, before: bytes) -> bytes:
+    def signed_bytes(self, prefix: IPv6Network, into: str, before: bytes) -> bytes:
         """The bytes that the signature covers. `before` is the previous hop's signature, if any."""
         to = prefix.network_address.packed + bytes([prefix.prefixlen])
         return _DOMAIN + to + _mesh_bytes(into) + before + self._signed_fields()
@@ -99,14 +99,14 @@ class Advertisement(Struct, frozen=True, weakref=True):
 
 
 Advertisements = Mapping[IPv6Network, Advertisement]
-Allowed = Callable[[str, NodeKey], Grant | None]
+GrantLookup = Callable[[str, NodeKey], Grant | None]
 """Maps a mesh id and a node to what the node's certificate in that mesh allows; None if it is not a proven member."""
 
 
 def sign_route(route: AdvertisedRoute, prefix: IPv6Network, into: str, seed: Secret) -> AdvertisedRoute:
     """Sign the last hop, which is this node's own."""
     *before, own = route.hops
-    signature = sign(seed, own.covered(prefix, into, before[-1].signature if before else b""))
+    signature = sign(seed, own.signed_bytes(prefix, into, before[-1].signature if before else b""))
     return AdvertisedRoute((*before, replace(own, signature=signature)))
 
 
@@ -172,21 +172,21 @@ def _read_text(raw: bytes, at: int) -> tuple[str, int]:
 def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
     """Raise `RemoteError` unless the advertisement is consistent and every hop is signed. This is the expensive part of
     the check, and its result never changes."""
-    covered = 0
+    signed_bytes = 0
     for route in advertisement.routes:
         if route.hops[-1].node != by:
             raise RemoteError("forged-way", "the route is advertised by another node")
         if (
             len(route.hops) != advertisement.length
-            or route.mask & covered
+            or route.mask & signed_bytes
             or bool(route.hops[0].mesh) != advertisement.overlay
         ):
             raise RemoteError("forged-way", "the routes of the advertisement differ in length or kind, or share a part")
-        covered |= route.mask
+        signed_bytes |= route.mask
         _check_hops(route, advertisement.prefix, into)
 
 
-def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed: Allowed) -> None:
+def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed: GrantLookup) -> None:
     """Raise `RemoteError` unless every hop is by a proven member, and the certificates allow the prefix. A route into
     another mesh needs no permission, because its hops prove that it leads there."""
     for route in advertisement.routes:
@@ -230,15 +230,15 @@ def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
     for hop, mesh in zip(route.hops, entered, strict=True):
         if hop.mask & ~mask:
             raise RemoteError("forged-way", "the hop takes parts that the one before it does not")
-        if not _signed(hop.node, hop.signature, hop.covered(prefix, mesh, before)):
+        if not _signed(hop.node, hop.signature, hop.signed_bytes(prefix, mesh, before)):
             raise RemoteError("bad-signature", "the hop is not signed by its bridge")
         before, mask = hop.signature, hop.mask
 
 
 @lru_cache(maxsize=1 << 12)
-def _signed(node: NodeKey, signature: bytes, covered: bytes) -> bool:
+def _signed(node: NodeKey, signature: bytes, signed_bytes: bytes) -> bool:
     """Cached, because advertisements are rechecked whenever a certificate changes, and often share hops."""
-    return verify(node, signature, covered)
+    return verify(node, signature, signed_bytes)
 
 
 def _mesh_bytes(mesh: str) -> bytes:

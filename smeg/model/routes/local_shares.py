@@ -11,7 +11,7 @@ from smeg.compat.keywords import with_former_keyword
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import parse_unmapped
-from smeg.model.routes.shares import MAX_SHARES, Share, check, read_shares
+from smeg.model.routes.shares import MAX_SHARES, Share, check_shareable, read_shares
 from smeg.replacing import replace
 
 
@@ -33,7 +33,7 @@ class LocalShares:
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
             hint = "end one with `smeg-cli unshare`, or share a wider subnet"
             raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} subnets", hint)
-        check(network, site)
+        check_shareable(network, site)
         chosen = _read_range(asked["range"], network) if asked.get("range") else 0
         if asked.get("both_ways") is True:
             others = replace(others, both_ways=others.both_ways | {network})

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from smeg.model.addressing.ipv4 import mapped
-from smeg.model.per_mesh_config import SHORT_ID, of_mesh
+from smeg.model.per_mesh_config import SHORT_ID, entry_for_mesh
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.shares import Share
 
@@ -102,7 +102,7 @@ class RoutePolicy:
     """Whether a new offer is advertised only after `AdvertisementsChecked` has said that the host is set up for it."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
-        return of_mesh(self.meshes, mesh, name) or self.general
+        return entry_for_mesh(self.meshes, mesh, name) or self.general
 
     @property
     def forwards_for_others(self) -> bool:

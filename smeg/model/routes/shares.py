@@ -129,7 +129,7 @@ def _has_valid_range(share: Share) -> bool:
     )
 
 
-def check(network: IPv4Network | IPv6Network, site: str) -> None:
+def check_shareable(network: IPv4Network | IPv6Network, site: str) -> None:
     """Raises `LocalError` (`bad-argument`) if nobody can share this."""
     if network.prefixlen < MIN_PREFIX_LENGTH:
         hint = "to carry the internet traffic of others, run `smeg-cli exit offer`"

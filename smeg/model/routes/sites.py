@@ -39,7 +39,7 @@ class Sites(Struct, frozen=True):
     def names(self) -> list[str]:
         return sorted({*(site for site, _ in self.ranges), *self.first_sites.values()})
 
-    def machines_at(self, address: IPv4Address) -> list[SubnetHost]:
+    def hosts_at(self, address: IPv4Address) -> list[SubnetHost]:
         """The machines that members can reach and that have this address, either at their site or in its range."""
         candidates = (SubnetHost(site, address) for site in self.names)
         return [each for each in candidates if self.address_of(each) is not None] or [

@@ -104,7 +104,7 @@ class DnsRecords:
         """The keys that have names below them."""
         return frozenset(parent for key in self.by_key for parent in with_parents(key.partition(".")[2]))
 
-    def outside_domains(self) -> list[str]:
+    def external_domains(self) -> list[str]:
         """The external domains, for their limit. `wiki.example.org` and `git.example.org` count as one."""
         return outermost(
             each.base.partition(".")[2] if each.is_exact and each.base.count(".") > 1 else each.base

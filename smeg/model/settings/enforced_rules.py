@@ -45,7 +45,7 @@ _FALLBACK_PROBLEMS = {
 """The problem kind, and the phrase for its message."""
 
 
-def not_enforced(version: int, error: str, instead: FallbackPolicy) -> list[Problem]:
+def enforcement_problems(version: int, error: str, instead: FallbackPolicy) -> list[Problem]:
     """The problem, if any, after the rules of this version were to be loaded. In a mesh without rules, it is no problem
     that a host allows everybody."""
     if not error or (not version and instead in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)):

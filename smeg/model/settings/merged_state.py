@@ -30,7 +30,7 @@ NamedChange = tuple[str, ChangeId]
 class SettingsClock(Struct, frozen=True):
     """The inputs of the merge that depend on this host's clock, from `smeg.membership.setting_timers`."""
 
-    lapsed: frozenset[NamedChange] = frozenset()
+    expired_trials: frozenset[NamedChange] = frozenset()
     """Trials that have timed out."""
     in_future: frozenset[NamedChange] = frozenset()
     """Changes that were dated in the future when they arrived."""
@@ -71,7 +71,9 @@ class MergedState:
     def without_trials(self) -> MergedState:
         """The state once the current trials have timed out."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if summary(each.setting).until}
-        return MergedState(self.name, self.settings, self._removals, replace(self._clock, lapsed=frozenset(trials)))
+        return MergedState(
+            self.name, self.settings, self._removals, replace(self._clock, expired_trials=frozenset(trials))
+        )
 
     @cached_property
     def versions(self) -> list[Version]:
@@ -120,7 +122,9 @@ class MergedState:
             return False
         id_ = version.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
-        return (self.name, id_) in self._clock.lapsed or any(has_seen(each.signer_vector, id_) for each in others)
+        return (self.name, id_) in self._clock.expired_trials or any(
+            has_seen(each.signer_vector, id_) for each in others
+        )
 
     def _rank(self, version: ChangeVersion) -> tuple[bool, int, int, bytes]:
         """The last-writer-wins order: the greatest value wins."""

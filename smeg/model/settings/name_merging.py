@@ -48,7 +48,7 @@ class RecordWrite(Struct, frozen=True):
 
 
 class MergedNames(Struct, frozen=True):
-    decisions: Mapping[str, RecordWrite]
+    writes: Mapping[str, RecordWrite]
     """The winning decision for each key."""
     lost: frozenset[str]
     """The keys for which a different concurrent decision has lost."""
@@ -77,15 +77,15 @@ class _Value(Struct):
     names: list[_Row]
 
 
-def records_in(decisions: Iterable[RecordWrite]) -> DnsRecords:
-    return DnsRecords(each.name for each in decisions if each.name is not None)
+def records_in(writes: Iterable[RecordWrite]) -> DnsRecords:
+    return DnsRecords(each.name for each in writes if each.name is not None)
 
 
 def merge(concurrent: Sequence[ChangeVersion], forwardings: OptionsByWrite) -> MergedNames:
     versions = [(each.change, read) for each in concurrent if (read := unpack(each.setting.value)) is not None]
     surviving: defaultdict[str, list[RecordWrite]] = defaultdict(list)
-    for _, decisions in versions:
-        for key, each in decisions.items():
+    for _, writes in versions:
+        for key, each in writes.items():
             if all(theirs.get(key) == each or not has_seen(change.seen, each.change) for change, theirs in versions):
                 surviving[key].append(_with_forwarding(each, forwardings))
     winners = {key: max(found, key=_rank) for key, found in surviving.items()}
@@ -104,13 +104,13 @@ def _rank(decision: RecordWrite) -> tuple[bool, int, ChangeId]:
     return decision.name is None, decision.at, decision.change
 
 
-def pack(decisions: Mapping[str, RecordWrite]) -> bytes:
+def pack(writes: Mapping[str, RecordWrite]) -> bytes:
     """The value of a version. It leaves out the oldest removals."""
-    removals = sorted((each for each in decisions.values() if each.name is None), key=_rank)[-MAX_REMOVED:]
+    removals = sorted((each for each in writes.values() if each.name is None), key=_rank)[-MAX_REMOVED:]
     admins: dict[bytes, int] = {}
     targets: dict[PackedTarget, int] = {}
     rows = []
-    for each in (*(each for each in decisions.values() if each.name is not None), *removals):
+    for each in (*(each for each in writes.values() if each.name is not None), *removals):
         (admin, version), name = each.change, each.name
         target = None if name is None else targets.setdefault(packed_target(name.target), len(targets))
         is_forwarded = name is not None and name.is_forwarded

@@ -25,7 +25,7 @@ MemberName = Callable[[NodeKey], str]
 
 
 class HistoryLine(Struct, frozen=True):
-    signed_in: Setting
+    signed_version: Setting
     detail: str
     about: bytes = b""
     """The key of the member or device, or the prefix of a token's hash. Empty for the whole mesh."""

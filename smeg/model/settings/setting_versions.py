@@ -128,7 +128,7 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
     if not of_its_admin or any(original.hash in each.still_valid for each in of_its_admin):
         return False
     later = (each for each in settings if each.by == original.by and each.version >= original.number)
-    return not any(each.made_at >= original.at for each in later)
+    return not any(each.original_at >= original.at for each in later)
 
 
 @lru_cache(maxsize=64)

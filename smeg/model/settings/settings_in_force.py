@@ -45,11 +45,11 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @property
     def are_rules_lost(self) -> bool:
         """Whether the access rules (`rules`) must not be used. This host then denies all connections."""
-        return self.loss is not None and self.loss.denies
+        return self.loss is not None and self.loss.denies_all
 
     def check_rules_known(self, mesh_name: str) -> None:
         """Raise `LocalError` (`documents-lost`) if `are_rules_lost`."""
-        if self.loss is not None and self.loss.denies:
+        if self.loss is not None and self.loss.denies_all:
             raise self.loss.error(mesh_name)
 
     @cached_property
@@ -66,7 +66,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def dns_records(self) -> DnsRecords:
-        return name_merging.records_in(self.merged_names.decisions.values())
+        return name_merging.records_in(self.merged_names.writes.values())
 
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:

@@ -49,7 +49,7 @@ def merge_with_names(names: Sequence[ChangeVersion], forwardings: Sequence[Chang
 
 def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[ChangeVersion]) -> OptionsByWrite:
     """The entries whose decisions are in force, or have not arrived here yet."""
-    seen, in_force = vector_of(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
+    seen, in_force = vector_of(names.versions), {(key, each.change) for key, each in merged.writes.items()}
     entries = _union(forwardings).items()
     return {id_: each for id_, each in entries if id_ in in_force or not has_seen(seen, id_[1])}
 

@@ -101,8 +101,8 @@ def _surviving_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) ->
         )
 
     found: dict[str, frozenset[ChangeId]] = {}
-    for _, decisions in versions:
-        for tag, ids in decisions.items():
+    for _, writes in versions:
+        for tag, ids in writes.items():
             if surviving := frozenset(each for each in ids if survives(tag, each)):
                 found[tag] = found.get(tag, frozenset()) | surviving
     return found
@@ -123,10 +123,10 @@ def _read(change: SettingChange, content: Mapping[str, Any]) -> MergedTags:
     earlier = content["earlier"] if isinstance(content.get("earlier"), dict) else {}
     tags = _texts(content["tags"])
 
-    def decisions(named: Iterable[str]) -> Decisions:
+    def writes(named: Iterable[str]) -> Decisions:
         return {tag: _ids(earlier.get(tag)) or frozenset([change.id]) for tag in named}
 
-    return MergedTags(decisions(tags), decisions(_texts(content.get("taken")) - tags))
+    return MergedTags(writes(tags), writes(_texts(content.get("taken")) - tags))
 
 
 def _texts(items: object) -> frozenset[str]:

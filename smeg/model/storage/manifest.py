@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from smeg.documents.token_facts import TokenSummary
+from smeg.documents.token_summary import TokenSummary
 from smeg.errors import LocalError
 from smeg.problems.daemon import DOCUMENTS_LOST
 
@@ -55,7 +55,7 @@ class Loss(Struct, frozen=True):
 
     topics: tuple[Topic, ...] | None
     """None if it is not known what was lost. Empty if only other documents than those of admins may be missing."""
-    denies: bool
+    denies_all: bool
     """Whether the rules cannot be enforced, so that this host denies all connections from the mesh."""
 
     def in_words(self) -> str:
@@ -65,6 +65,6 @@ class Loss(Struct, frozen=True):
 
     def error(self, mesh: str) -> LocalError:
         """The problem in `status`, and the refusal of commands that need the rules. `mesh` is the mesh's name."""
-        effect = "admits no new members" + (" and denies all connections from the mesh" if self.denies else "")
+        effect = "admits no new members" + (" and denies all connections from the mesh" if self.denies_all else "")
         message = f"this node has lost documents of {mesh} ({self.in_words()}), so it {effect}"
         return DOCUMENTS_LOST.error(message, mesh=mesh)

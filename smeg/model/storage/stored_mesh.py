@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
-from smeg.documents.profile import BLANK, NodeProfile
+from smeg.documents.profile import EMPTY_PROFILE, NodeProfile
 from smeg.documents.tokens import Contact
 from smeg.errors import Problem
 from smeg.model.devices.device_list import Device
@@ -41,7 +41,7 @@ class StoredMesh:
     """All signed documents that are known: this node's own and those of others."""
     statics: tuple[Device, ...] = ()
     """The devices (WireGuard clients without a daemon) that this peer has added."""
-    profile: NodeProfile = BLANK
+    profile: NodeProfile = EMPTY_PROFILE
     """The description of this node in this mesh, by its user."""
     planned: PlannedKey | None = None
     """The key that replaces `wireguard` once an admin has signed for it."""

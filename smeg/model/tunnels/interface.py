@@ -154,7 +154,7 @@ class SetPeer(Struct, frozen=True):
     """Add a peer, or change an existing one to this. If `endpoint` is None, the endpoint stays as it is."""
 
     peer: WgPeer
-    adds: bool = False
+    appends_allowed_ips: bool = False
     """Whether the peer keeps its allowed IPs and gets these in addition."""
 
 

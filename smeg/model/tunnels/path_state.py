@@ -96,7 +96,7 @@ class PathState(Struct, frozen=True):
     agreement: Agreement = NO_AGREEMENT
     own_tcp: Endpoint | None = None
     """The local endpoint of the tunnel over TCP that this node has initiated."""
-    served_tcp: Endpoint | None = None
+    accepted_tcp: Endpoint | None = None
     """The same for one that the member has initiated."""
     silence: Silence | None = None
     """Set while the member does not answer without a relay."""
@@ -112,7 +112,7 @@ class PathState(Struct, frozen=True):
 
     @property
     def tcp(self) -> Endpoint | None:
-        return self.own_tcp or self.served_tcp
+        return self.own_tcp or self.accepted_tcp
 
 
 AT_REST = PathState()

@@ -8,7 +8,7 @@ import pytest
 
 from scenarios.simulated.simulation import Host
 from smeg.documents.certificates import InviteCertificate
-from smeg.documents.removes import ExpiredTokens, InviteEnd, SettingPart
+from smeg.documents.removes import ExpiredTokens, InviteRevocation, SettingPart
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
@@ -20,7 +20,7 @@ def stored(host: Host, token: str) -> list[type]:
     """The types of the documents about a token on the disk of a host."""
     invitation = read_token(token).invite
     documents = [host.world.verifier.read(raw) for each in host.disk._documents.values() for raw in each.values()]
-    tagged = (each for each in documents if isinstance(each, SettingPart | InviteEnd) and each.token is not None)
+    tagged = (each for each in documents if isinstance(each, SettingPart | InviteRevocation) and each.token is not None)
     about = [each for each in tagged if invitation.document.hash.startswith(each.token.invite)]
     return [type(each) for each in (*about, *(each for each in documents if each == invitation))]
 
@@ -41,7 +41,7 @@ def test_tokens_go_with_their_last_user_and_the_others_stay() -> None:
     server = newcomer(world)
     server.ask("join-mesh", token=of_server)
     world.run(60.0)
-    assert set(stored(member, cancelled)) == {InviteCertificate, SettingPart, InviteEnd}
+    assert set(stored(member, cancelled)) == {InviteCertificate, SettingPart, InviteRevocation}
     days_later(world)
     assert [stored(host, token) for host in (admin, member, server) for token in gone] == [[]] * 12
     newcomer(world).ask("join-mesh", token=valid)

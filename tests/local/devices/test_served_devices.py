@@ -40,7 +40,7 @@ def annexes(host: Host) -> Any:
 
 def shakes_hands(peer: Host, other: Host | None = None) -> None:
     """`other` has served the phone until now."""
-    calling = {KEY: published_report(annexes(peer), other.key, KEY).turn} if other else {}
+    calling = {KEY: published_report(annexes(peer), other.key, KEY).epoch} if other else {}
     (actor,) = (each for each in peer.runtime.actors if each.name.startswith("mesh@"))
     actor.address.tell(m.DevicesSeen(actor.mesh, {KEY: peer.runtime.wall()}, calling))
 
@@ -84,7 +84,7 @@ def test_a_device_that_calls_both_peers_all_the_time_causes_few_turns() -> None:
         for peer, other in ((spare, first), (first, spare)):
             shakes_hands(peer, other)
             world.run(0.2)
-    turns = published_report(annexes(admin), first.key, KEY).turn
+    turns = published_report(annexes(admin), first.key, KEY).epoch
     assert 2 * TAKEOVER_BURST <= turns <= 2 * (TAKEOVER_BURST + 40 / TAKEOVER_INTERVAL_SECONDS)
 
 

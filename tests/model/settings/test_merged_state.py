@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.removes import AdminDocument
-from smeg.documents.signed_settings import newest, seal_setting
+from smeg.documents.signed_settings import highest_versions, seal_setting
 from smeg.documents.version_vectors import CausalContext, SettingChange, causal_context_as_json, read_causal_context
 from smeg.model.settings.merged_state import MergedState, merged_state_of
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
@@ -35,7 +35,7 @@ def texts(merged: MergedState) -> list[str]:
 def test_among_versions_of_release_3_its_own_order_holds(signed: list[tuple[bool, int, int, bool]]) -> None:
     made = (version(OLD if by else NEW, number, f"{by}{at}", at, WALL * trial) for by, number, at, trial in signed)
     documents = list({each.node: each for each in made}.values())
-    assert merged_state_of("rules", documents).setting == newest(documents)["rules"]
+    assert merged_state_of("rules", documents).setting == highest_versions(documents)["rules"]
 
 
 def test_release_3_replaces_what_it_has_received_although_its_clock_is_behind() -> None:
