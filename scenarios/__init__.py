@@ -1,8 +1,8 @@
-"""Plays scripts of faults, in a simulated world or with real daemons in network namespaces.
+"""Runs fault injection scenarios, in a deterministic simulator or with real daemons in network namespaces.
 
-A user runs `smeg-scenario run leader-dies --report out`. `run.py` has `script` read the YAML text, and `playing` carry
-out its timeline on a stage: `simulated`, or `real` with `--world real`. It prints a verdict for each expectation, and
-`reports` makes a page of the run. If it has failed, `searching` can shrink the script.
+For `smeg-scenario run leader-dies --report out`, `run.py` has `script` parse the YAML file, and `runner` execute its
+timeline on a testbed: `simulated`, or `real` with `--world real`. It prints whether each expectation held, and
+`reports` renders the run as an HTML page. `searching` generates random scripts and shrinks failing ones.
 
 `demo.py` is `make demo`. `docs/internals/scenarios.md` explains scripts and the simulator.
 """

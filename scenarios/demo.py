@@ -1,10 +1,10 @@
-"""The demonstration: three nodes on one machine become a mesh. One of them is killed, and comes back.
+"""Runs `make demo`: three nodes on one machine form a mesh, then one of them is killed and restarted.
 
-Each node is the real daemon, on a host in a private network (`scenarios.real.hosts`). Each step is shown as the command
-that a person would type on that host. The demonstration changes nothing on this machine and leaves nothing behind.
+Each node is the real daemon in its own network namespace (`scenarios.real.hosts`). Each step is printed as the command
+that a user would type on that host. The demo changes nothing on this machine and leaves nothing behind.
 
-If this machine cannot have tunnels, the daemons run on loopback without them (`scenarios.real.loopback`). With REAL=1
-in the environment, the demonstration fails instead. With KEEP=1, it ends in a shell on the first host.
+If this machine cannot create tunnels, the daemons run on loopback without them (`scenarios.real.loopback`). With REAL=1
+in the environment, the demo fails instead. With KEEP=1, it finally opens a shell on the first host.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class Failed(Exception):
 
 
 def main() -> int:
-    """Returns the exit status: 0 if everything held, 1 if not, 130 after Ctrl-C."""
+    """Returns the exit status: 0 on success, 1 on failure, 130 after Ctrl-C."""
     try:
         obstacle = why_no_tunnels()
         if obstacle is None:
@@ -82,7 +82,7 @@ def main() -> int:
 
 
 def why_no_tunnels() -> Problem | None:
-    """Why this machine cannot play the demonstration with tunnels, or None if it can."""
+    """The reason why this machine cannot run the demo with tunnels, or None if it can."""
     try:
         with World() as world:
             world.host("probe")
@@ -100,7 +100,7 @@ def demonstrate(world: World) -> None:
     hosts = [world.host(name) for name in NAMES]
     for host in hosts:
         (host.folder / "node.yaml").write_text(CONFIG.format(endpoint=host.address(4), backend=backend))
-    play(hosts)
+    run_steps(hosts)
 
 
 def demonstrate_without_tunnels(obstacle: Problem) -> None:
@@ -111,12 +111,12 @@ def demonstrate_without_tunnels(obstacle: Problem) -> None:
         hosts = [world.host(name) for name in NAMES]
         for host in hosts:
             (host.folder / "node.yaml").write_text(LOOPBACK_CONFIG)
-        play(hosts)
+        run_steps(hosts)
     print(f"The daemons are gone, and nothing is left behind.\nNo packet was sent through a tunnel. {remedy}")
 
 
-def play(hosts: Sequence[AnyHost]) -> None:
-    """Play the story on three hosts that have their configuration. Only hosts that can have tunnels send pings."""
+def run_steps(hosts: Sequence[AnyHost]) -> None:
+    """Run all steps of the demo on three configured hosts. Pings are sent only if the hosts have tunnels."""
     started = time.monotonic()
     alice, bob, carol = hosts
     has_tunnels = isinstance(alice, Host)
@@ -124,7 +124,7 @@ def play(hosts: Sequence[AnyHost]) -> None:
         daemons = {host.name: start_node(host) for host in hosts}
 
         heading("A mesh, and an invitation to it")
-        make_mesh(hosts)
+        create_mesh(hosts)
         addresses = members(alice, "address")
         if has_tunnels:
             heading("Every pair talks over the mesh")
@@ -135,7 +135,7 @@ def play(hosts: Sequence[AnyHost]) -> None:
         daemons[bob.name].kill9()
         for host in (alice, carol):
             wait(host, f"{host.name} knows that bob's daemon is down", partial(sees, host, bob, "daemon-down"))
-        print(type_in(alice, ["smeg-cli", "members", MESH]), end="")
+        print(show_and_run(alice, ["smeg-cli", "members", MESH]), end="")
         if has_tunnels:
             print("  its tunnels run on: bob has time to come back")
             ping_all([alice, bob], addresses)
@@ -144,10 +144,10 @@ def play(hosts: Sequence[AnyHost]) -> None:
         start_node(bob)
         for host in (alice, carol):
             wait(host, f"{host.name} sees bob back", partial(sees, host, bob, "alive"))
-        again = members(alice, "address")
-        if again != addresses:
-            raise Failed(bob, f"came back with the address {again[bob.name]}, and had {addresses[bob.name]}")
-        print(f"  bob still has {again[bob.name]}")
+        addresses_after = members(alice, "address")
+        if addresses_after != addresses:
+            raise Failed(bob, f"came back with the address {addresses_after[bob.name]}, and had {addresses[bob.name]}")
+        print(f"  bob still has {addresses_after[bob.name]}")
         if has_tunnels:
             ping_all(hosts, addresses)
         heading(f"All of it held, in {time.monotonic() - started:.0f} seconds.")
@@ -161,7 +161,7 @@ def play(hosts: Sequence[AnyHost]) -> None:
 
 
 def start_node(host: AnyHost) -> Process | LoopbackProcess:
-    """Start the daemon of a host, and wait until it answers."""
+    """Start a host's daemon, and wait until it responds to `status`."""
     argv = ["smeg-node", "--config", "node.yaml"]
     show(host, f"{' '.join(argv)} &")
     daemon = host.start(argv)
@@ -175,16 +175,16 @@ def start_node(host: AnyHost) -> Process | LoopbackProcess:
     return daemon
 
 
-def make_mesh(hosts: Sequence[AnyHost]) -> None:
+def create_mesh(hosts: Sequence[AnyHost]) -> None:
     first, *others = hosts
-    type_in(first, ["smeg-cli", "new-mesh", MESH])
+    show_and_run(first, ["smeg-cli", "new-mesh", MESH])
     invite = ["smeg-cli", "invite", MESH, "--uses", str(len(others)), "--expires", "1h", "--role", "peer"]
-    token = type_in(first, invite, redirect=" >token")
+    token = show_and_run(first, invite, redirect=" >token")
     for host in others:
-        type_in(host, ["smeg-cli", "join-mesh", "-"], stdin=token, redirect=" <token")
+        show_and_run(host, ["smeg-cli", "join-mesh", "-"], stdin=token, redirect=" <token")
     for host in hosts:
         wait(host, f"{host.name} knows all", partial(knows_all, host))
-    print(type_in(first, ["smeg-cli", "members", MESH]), end="")
+    print(show_and_run(first, ["smeg-cli", "members", MESH]), end="")
 
 
 def ping_all(hosts: Sequence[AnyHost], addresses: dict[str, str]) -> None:
@@ -195,9 +195,9 @@ def ping_all(hosts: Sequence[AnyHost], addresses: dict[str, str]) -> None:
 
 
 def members(host: AnyHost, field: str) -> dict[str, str]:
-    """One field of each member that `host` knows, by name. Empty while its daemon does not answer."""
-    done = host.run(["smeg-cli", "--json", "members", MESH], check=False)
-    return {row["name"]: row[field] for row in json.loads(done.stdout).get("members", ())}
+    """One field of each member that `host` knows, by name. Empty while the daemon does not respond."""
+    result = host.run(["smeg-cli", "--json", "members", MESH], check=False)
+    return {row["name"]: row[field] for row in json.loads(result.stdout).get("members", ())}
 
 
 def knows_all(host: AnyHost) -> bool:
@@ -212,8 +212,8 @@ def succeeds(host: AnyHost, argv: Sequence[str]) -> bool:
     return host.run(argv, check=False).returncode == 0
 
 
-def type_in(host: AnyHost, argv: Sequence[str], stdin: str | None = None, redirect: str = "") -> str:
-    """Show a command, run it, and return its output. `redirect` is only shown. Raises `Failed`."""
+def show_and_run(host: AnyHost, argv: Sequence[str], stdin: str | None = None, redirect: str = "") -> str:
+    """Print a command, run it, and return its output. `redirect` is only printed. Raises `Failed`."""
     show(host, " ".join(argv) + redirect)
     try:
         return host.run(argv, input=stdin).stdout
@@ -224,7 +224,7 @@ def type_in(host: AnyHost, argv: Sequence[str], stdin: str | None = None, redire
 
 
 def wait(host: AnyHost, what: str, condition: Callable[[], bool]) -> None:
-    """Check a condition until it holds, and show the progress. Raises `Failed` after `STEP_TIMEOUT`."""
+    """Poll a condition until it holds, and print the progress. Raises `Failed` after `STEP_TIMEOUT`."""
     started = time.monotonic()
     print(f"  {what} ", end="", flush=True)
     while not condition():

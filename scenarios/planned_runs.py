@@ -1,4 +1,5 @@
-"""Plans runs, and checks whether they can be played. Mistakes are found before anything is played."""
+"""Expands the arguments of `smeg-scenario run` into one `Run` per script and seed, and validates all of them before the
+first one starts."""
 
 from __future__ import annotations
 
@@ -16,7 +17,7 @@ from smeg.errors import LocalError
 
 
 def check_size(run: Run) -> None:
-    """Raises `LocalError` if the run has more hosts than its world has room for, or fewer than its script needs."""
+    """Raises `LocalError` if the run has more hosts than its testbed supports, or fewer than its script needs."""
     check_hosts(run.script, run.nodes)
     if run.world == "real" and run.nodes > MAX_HOSTS:
         message = f"{run.script.name}: {run.nodes} hosts are too many for real daemons on one machine"
@@ -26,24 +27,26 @@ def check_size(run: Run) -> None:
 def plan_runs(
     files: Sequence[str], world: str, nodes: int | None, seeds: Iterable[int], report: Path | None, patience: float
 ) -> list[list[Run]]:
-    """The runs of each script, with records in the folder `report`. Raises `LocalError` if one of them cannot be
-    played. Then the errors of all scripts are reported."""
+    """Return the runs of each script, with JSON records in the folder `report`. `patience` multiplies all timeouts.
+
+    If scripts are invalid, raises the `LocalError` of the last one, and prints the errors of the others.
+    """
     scripts: list[list[Run]] = []
-    wrong: list[LocalError] = []
+    errors: list[LocalError] = []
     for file in files:
         try:
             script, _ = read(find(file))
-            usual = min(script.nodes, DEFAULT_HOSTS) if world == "real" else script.nodes
-            runs = [Run(script, nodes or usual, seed, world, patience) for seed in seeds]
+            default_nodes = min(script.nodes, DEFAULT_HOSTS) if world == "real" else script.nodes
+            runs = [Run(script, nodes or default_nodes, seed, world, patience) for seed in seeds]
             check_size(runs[0])
         except LocalError as error:
-            wrong.append(error)
+            errors.append(error)
         else:
             scripts.append([run.recorded_in(report / f"{run.name}.json") for run in runs] if report else runs)
-    for other in wrong[:-1]:
+    for other in errors[:-1]:
         report_error(other)
-    if wrong:
-        raise wrong[-1]
+    if errors:
+        raise errors[-1]
     _check_records([run for runs in scripts for run in runs])
     return scripts
 

@@ -1,8 +1,7 @@
-"""`smeg-scenario` plays scripts of faults, and says whether their expectations held.
+"""Implements `smeg-scenario`, which runs fault injection scripts and reports whether their expectations held.
 
-The exit status is 0 if all expectations held, and 1 if one did not. It is 2 if a script cannot be played; then none is
-played. It is 3 if this world or machine cannot do what a script needs, and everything else held. It is 130 after
-Ctrl-C.
+The exit status is 0 if all expectations held, and 1 if one failed. It is 2 if a script is invalid; then none is run. It
+is 3 if the testbed or the machine does not support a script, and everything else passed. It is 130 after Ctrl-C.
 """
 
 from __future__ import annotations
@@ -50,7 +49,7 @@ from smeg.errors import LocalError
 
 
 def stage_for(run: Run) -> Testbed:
-    """The world in which a run is played. Raises `LocalError`."""
+    """Create the testbed of a run, simulated or real (`--world`). Raises `LocalError`."""
     check_size(run)
     if run.world != "real":
         return SimulatedTestbed(run.script, run.nodes, run.seed)
@@ -58,54 +57,53 @@ def stage_for(run: Run) -> Testbed:
 
 
 def play(run: Run, quiet: bool = False) -> tuple[RunResult, list[Limitation]]:
-    """Report what the world of a run cannot do, and play its script. Raises `LocalError`."""
-    stage = stage_for(run)
+    """Print the testbed's limitations, then run the script. Raises `LocalError`."""
+    testbed = stage_for(run)
     try:
-        limits = stage.limits
+        limits = testbed.limits
         for limit in limits:
             where = printable_path(run.script.source)
             print_stderr(f"{where}:{limit.line}: not in the {run.world} world: {limit.what} ({limit.why})")
         if any(limit.fatal for limit in limits):
             hint = "play it in another world or on another machine, or leave out what is named above"
             raise LocalError(UNSUPPORTED_CODE, f"{run.script.name} needs what this world cannot do", hint)
-        progress: Progress = (lambda now, words: None) if quiet else _progress
-        director = ScenarioRunner(run.script, stage, run.nodes, run.seed, progress, run.patience)
+        progress: Progress = (lambda now, text: None) if quiet else _progress
+        runner = ScenarioRunner(run.script, testbed, run.nodes, run.seed, progress, run.patience)
         try:
-            return director.play(), limits
+            return runner.run(), limits
         except LocalError as error:
-            if error.problem.code not in DEFECT_CODES or not director.began:
+            if error.problem.code not in DEFECT_CODES or not runner.is_set_up:
                 raise
-            return director.aborted(error.problem.message), limits
+            return runner.abort(error.problem.message), limits
     finally:
-        stage.close()
+        testbed.close()
 
 
-def show(run: Run, done: RunResult, limits: Sequence[Limitation], took: float) -> None:
-    """Print a line for each verdict, with everything that this world could not observe for it, and a line for the whole
-    run."""
-    unseen = {(limit.line, limit.about): f" (not checked here: {limit.what})" for limit in limits}
-    for verdict in done.verdicts:
+def show(run: Run, result: RunResult, limits: Sequence[Limitation], took: float) -> None:
+    """Print each verdict (pass or fail) with what the testbed could not check for it, and a summary line."""
+    unchecked = {(limit.line, limit.about): f" (not checked here: {limit.what})" for limit in limits}
+    for verdict in result.verdicts:
         about = f"line {verdict.line}: {verdict.about}"
-        without = unseen.get((verdict.line, verdict.about), "")
-        click.echo(f"  {_mark(verdict.held)} {about} — {verdict.what}{without}")
-    notes = ", ".join(f"{what} ({count} times)" for what, count in sorted(done.observations.note_counts.items()))
+        caveat = unchecked.get((verdict.line, verdict.about), "")
+        click.echo(f"  {_pass_or_fail(verdict.held)} {about} — {verdict.what}{caveat}")
+    notes = ", ".join(f"{what} ({count} times)" for what, count in sorted(result.observations.note_counts.items()))
     if notes:
         click.echo(f"  noticed: {notes}")
-    sent = sum(volume for _, volume in done.sent.values()) / max(1, len(done.hosts)) / max(1.0, done.seconds)
-    mark = _mark(done.held) if done.verdicts else "played"
+    sent = sum(volume for _, volume in result.sent.values()) / max(1, len(result.hosts)) / max(1.0, result.seconds)
+    mark = _pass_or_fail(result.held) if result.verdicts else "played"
     click.echo(
-        f"{mark} {run.script.name}: {len(done.hosts)} hosts, seed {run.seed}, {done.seconds:.0f} s in "
-        f"{took:.1f} s, {sent:.0f} bytes/s a host{f', trace {done.trace}' if done.trace else ''}"
+        f"{mark} {run.script.name}: {len(result.hosts)} hosts, seed {run.seed}, {result.seconds:.0f} s in "
+        f"{took:.1f} s, {sent:.0f} bytes/s a host{f', trace {result.trace}' if result.trace else ''}"
     )
 
 
-def _mark(held: bool) -> str:
+def _pass_or_fail(held: bool) -> str:
     return click.style("holds", fg="green") if held else click.style("FAILS", fg="red")
 
 
-def _progress(now: float, words: str) -> None:
-    if words or sys.stderr.isatty():
-        print_stderr(f"{now:8.1f} s  {words}")
+def _progress(now: float, text: str) -> None:
+    if text or sys.stderr.isatty():
+        print_stderr(f"{now:8.1f} s  {text}")
 
 
 _FOLDER = click.Path(path_type=Path, file_okay=False)
@@ -148,62 +146,61 @@ def run_command(
     """Play scenarios: files, or names from `smeg-scenario list`."""
     if seed + seeds - 1 > MAX_SEED:
         raise click.BadParameter(f"the last of {seeds} would be larger than {MAX_SEED}", param_hint="--seeds")
-    run_and_exit(lambda: _play_all(plan_runs(files, world, nodes, range(seed, seed + seeds), report, patience), quiet))
+    run_and_exit(lambda: _run_all(plan_runs(files, world, nodes, range(seed, seed + seeds), report, patience), quiet))
 
 
-def _play_all(scripts: Sequence[Sequence[Run]], quiet: bool) -> int:
+def _run_all(scripts: Sequence[Sequence[Run]], quiet: bool) -> int:
     statuses: Counter[int] = Counter()
     for runs in scripts:
         for run in runs:
             try:
-                _, status = _play(run, quiet)
+                _, status = _run_and_report(run, quiet)
                 if status == FAILED:
                     print_stderr(f"again: {run.again}")
             except LocalError as error:
-                # The error comes from this world or machine, so it would be the same with every seed.
+                # The error is caused by the testbed or the machine, so other seeds would fail too.
                 statuses[report_error(error)] += 1
                 break
             except KeyboardInterrupt:
                 name = f"{run.script.name} (seed {run.seed})"
-                print_stderr(f"interrupted during {name}; before that, {_tally(statuses)}")
+                print_stderr(f"interrupted during {name}; before that, {_summarise(statuses)}")
                 return INTERRUPTED
             statuses[status] += 1
     if statuses.total() > 1:
-        click.echo(_tally(statuses))
+        click.echo(_summarise(statuses))
     return worst(statuses)
 
 
-def _tally(statuses: Counter[int]) -> str:
-    """How many runs held, failed or were not played. A scenario that cannot be played here counts once."""
-    unplayed = statuses.total() - statuses[PASSED] - statuses[FAILED]
-    return f"{statuses[PASSED]} held, {statuses[FAILED]} failed" + (f", {unplayed} not played" if unplayed else "")
+def _summarise(statuses: Counter[int]) -> str:
+    """Summarise how many runs passed, failed or were skipped. An unsupported script counts once for all seeds."""
+    skipped = statuses.total() - statuses[PASSED] - statuses[FAILED]
+    return f"{statuses[PASSED]} held, {statuses[FAILED]} failed" + (f", {skipped} not played" if skipped else "")
 
 
-def _play(run: Run, quiet: bool) -> tuple[RunResult | None, int]:
-    """Play a run, print the result and write its record. Returns None for the result if the run failed before the
-    meshes were formed and idle.
+def _run_and_report(run: Run, quiet: bool) -> tuple[RunResult | None, int]:
+    """Execute a run, print its result and write its record. Returns the result and the exit status.
 
-    Raises `LocalError` if its world cannot play it.
+    The result is None if the run failed during setup. Raises `LocalError` if the testbed does not support the script.
     """
     began = time.monotonic()
     try:
-        done, limits = play(run, quiet)
+        result, limits = play(run, quiet)
     except LocalError as error:
         if error.problem.code not in DEFECT_CODES:
             raise
-        click.echo(f"{_mark(False)} {run.script.name}: {error.problem.message}")
+        click.echo(f"{_pass_or_fail(False)} {run.script.name}: {error.problem.message}")
         return None, FAILED
-    show(run, done, limits, time.monotonic() - began)
-    status = PASSED if done.held else FAILED
+    show(run, result, limits, time.monotonic() - began)
+    status = PASSED if result.held else FAILED
     if run.record is not None:
         try:
-            another = run_record.write(run.record, run, limits, done)
-            note = " (it replaces that of another run)" if another else ""
-            page = report_page.write(run.record, RunData(run, limits, done))
+            replaced_other = run_record.write(run.record, run, limits, result)
+            note = " (it replaces that of another run)" if replaced_other else ""
+            page = report_page.write(run.record, RunData(run, limits, result))
             print_stderr(f"recorded in {run.record}{note}, to look at in {page}")
         except LocalError as error:
             status = worst([status, report_error(error)])
-    return done, status
+    return result, status
 
 
 @main.command("list")
@@ -247,29 +244,31 @@ def _replay(path: Path, report: Path | None, quiet: bool) -> int:
         # The new record is compared with the old one, so it must not replace it.
         run = run.recorded_in(report / f"{path.stem}-again.json")
         check_writable(report / f"{path.stem}-again.json")
-    done, status = _play(run, quiet)
-    same, words = _compared(recorded, done)
-    click.echo(f"{_mark(same)} {words}")
+    result, status = _run_and_report(run, quiet)
+    same, text = _compare_with_record(recorded, result)
+    click.echo(f"{_pass_or_fail(same)} {text}")
     # A run that failed in the same way as the recorded one is a successful replay.
     return worst({status} - {FAILED}) if same else FAILED
 
 
-def _compared(recorded: run_record.RecordedRun, done: RunResult | None) -> tuple[bool, str]:
-    """Whether a replay is equal to the recorded run, and a description of the result."""
-    if done is None:
+def _compare_with_record(recorded: run_record.RecordedRun, result: RunResult | None) -> tuple[bool, str]:
+    """Whether a replay equals the recorded run, and a description of the comparison."""
+    if result is None:
         return False, "the run fails before it begins, unlike the recorded one"
-    same = tuple((verdict.line, verdict.about, verdict.held) for verdict in done.verdicts) == recorded.verdicts
+    same = tuple((verdict.line, verdict.about, verdict.held) for verdict in result.verdicts) == recorded.verdicts
     verdicts = "the same verdicts" if same else "other verdicts"
     if recorded.origin.world == "real":
         return same, f"it has {verdicts}; two real runs are never identical"
-    if done.marks == recorded.marks:
+    if result.marks == recorded.marks:
         return same, "it is the same run, byte for byte" + ("" if same else ", but its verdicts differ now")
     if recorded.version != __version__:
         origin = f"the record is from version {recorded.version}, and its messages differ"
         return same, f"it has {verdicts}; {origin}: to compare every byte, use that version or record the run again"
-    pairs = zip(done.marks, recorded.marks, strict=False)
-    apart = next((second for second, (one, other) in enumerate(pairs, 1) if one != other), len(recorded.marks))
-    return False, f"the run differs from second {apart} on: the code has changed"
+    pairs = zip(result.marks, recorded.marks, strict=False)
+    first_difference = next(
+        (second for second, (one, other) in enumerate(pairs, 1) if one != other), len(recorded.marks)
+    )
+    return False, f"the run differs from second {first_difference} on: the code has changed"
 
 
 if __name__ == "__main__":

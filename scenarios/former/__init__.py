@@ -1,1 +1,1 @@
-"""Code that only programs for earlier releases use. Nothing imports this folder: `smeg/moved.txt` leads to it."""
+"""Keeps Python API names of earlier releases working. Only the import hook loads this package (`smeg/moved.txt`)."""

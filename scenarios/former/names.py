@@ -1,5 +1,5 @@
-"""Functions, methods and properties that only programs for releases 1 and 2 use. `smeg/moved.txt` says where each of
-them appears."""
+"""Implements functions, methods and properties that the Python API of releases 1 and 2 had. The import hook attaches
+each to its old module or class (`smeg/moved.txt`), which is why plain functions here take `self`."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from smeg.cli.sections import SectionedGroup
 
 
 def as_installed() -> dict[str, str]:
-    """The environment, without the variable that keeps Python from saving compiled code."""
+    """A copy of the environment without PYTHONDONTWRITEBYTECODE."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
 
 
 def in_sections(self: SectionedGroup, names: Iterable[str]) -> list[tuple[str, list[str]]]:
-    """Each heading of the help that has any of these commands, with these commands."""
+    """Group these commands by their headings in the help. Headings without any of them are omitted."""
     wanted, known = list(names), [name for row in self.sections.values() for name in row]
     rest = [name for name in wanted if name not in known]
     headings = {**self.sections, "Other commands" if known else "Commands": rest}
@@ -33,7 +33,8 @@ def wrong(self: ScriptReader, line: int, place: str, what: str, expected: str) -
 
 
 def cut(self: Network, source: Iterable[bytes], target: Iterable[bytes]) -> None:
-    """Nothing that the first group of CURVE keys sends reaches the second group. This replaces earlier cuts."""
+    """Drop all messages from the hosts with the CURVE keys `source` to those with the keys `target`. This heals earlier
+    cuts and partitions."""
     sending, receiving = set(source), set(target)
     senders = [station.name for station in self.stations if station.curve in sending]
     receivers = [station.name for station in self.stations if station.curve in receiving]
@@ -48,7 +49,7 @@ def passes(self: Network, source: Station, target: Station) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _PayloadCounter:
-    """A recorder that adds up the bytes of payloads by their kind, which is their first byte."""
+    """A `Network.recorder` that sums payload sizes by payload kind (the first byte)."""
 
     sizes: Counter[bytes]
 

@@ -1,6 +1,6 @@
-"""Names that `scenarios.planned_runs` had in a release, for programs that still import them (`smeg/moved.txt`).
+"""Keeps the API that `scenarios.planned_runs` had in releases 1 and 2 working, on top of today's `Run`.
 
-smegmesh itself describes a run by `Run` alone.
+The import hook resolves the old names to this module (`smeg/moved.txt`), so they cannot be renamed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from scenarios.script.model import Script
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """The options of `smeg-scenario run`."""
+    """The options of `smeg-scenario run`. `patience` is the factor for all timeouts."""
 
     world: str
     nodes: int | None
@@ -28,7 +28,7 @@ class Asked:
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Everything that determines a run."""
+    """The parameters that determine a run."""
 
     source: str
     """The file of the script."""
@@ -45,7 +45,7 @@ class Origin:
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """A run that can be played, and the file for its record."""
+    """A validated run, and the file for its JSON record."""
 
     run: Run
     origin: Origin
@@ -53,23 +53,23 @@ class Planned:
 
     @property
     def again(self) -> str:
-        """The line that tells how to repeat the run."""
+        """The output line with the command that repeats the run."""
         origin = self.origin
         return f"again: {again(origin.source, origin.nodes, origin.seed, origin.world, origin.patience)}"
 
 
 def plan(script: Script, origin: Origin, record: Path | None) -> Planned:
-    """Raises `LocalError` if the script cannot be played with that many hosts."""
+    """Raises `LocalError` if the script cannot run with `origin.nodes` hosts."""
     run = Run(script, origin.nodes, origin.seed, origin.world, origin.patience)
     check_size(run)
     return Planned(run.recorded_in(record) if record is not None else run, origin, record)
 
 
-def plan_all(files: Sequence[str], *values: Any, **named: Any) -> list[list[Run]] | list[list[Planned]]:
-    """The same as `plan_runs`. Releases 1 and 2 took one `Asked` instead of the options, and returned `Planned`."""
-    asked = values[0] if values else named.get("asked")
+def plan_all(files: Sequence[str], *args: Any, **kwargs: Any) -> list[list[Run]] | list[list[Planned]]:
+    """Like `plan_runs`, but also accepts one `Asked` instead of the options, and then returns `Planned` objects."""
+    asked = args[0] if args else kwargs.get("asked")
     if not isinstance(asked, Asked):
-        return plan_runs(files, *values, **named)
+        return plan_runs(files, *args, **kwargs)
     scripts = plan_runs(files, asked.world, asked.nodes, asked.seeds, asked.report, asked.patience)
     return [[Planned(run, _origin_of(run), run.record) for run in runs] for runs in scripts]
 

@@ -1,4 +1,4 @@
-"""Causes the faults of a script in the real world."""
+"""Injects a script's faults into the real testbed: network faults at the switch, others at the affected hosts."""
 
 from __future__ import annotations
 
@@ -38,20 +38,20 @@ class RealActions:
                 links.reordered = 0.0 if act.undo else share
             case _:
                 for name in act.hosts:
-                    self._do_to(self._hosts[name], act)
+                    self._do_on_host(self._hosts[name], act)
         self._underlay.apply()
 
     def _link_name(self, host: str) -> str:
-        return self._hosts[host].edge.link
+        return self._hosts[host].uplink_host.link
 
-    def _do_to(self, host: RealHost, act: ResolvedAction) -> None:
-        link = self._underlay.links.by_name[host.edge.link]
+    def _do_on_host(self, host: RealHost, act: ResolvedAction) -> None:
+        link = self._underlay.links.by_name[host.uplink_host.link]
         match act.action:
             case a.Start():
                 self._views[host.name].forget()
-                host.begin()
+                host.start_daemon()
             case a.Stop():
-                host.end()
+                host.stop_daemon()
             case a.Kill():
                 host.kill_daemon()
             case a.PowerOff():
@@ -69,9 +69,9 @@ class RealActions:
             case a.Delay(by):
                 link.delays["fault"] = 0.0 if act.undo else by
             case a.Flap():
-                self._underlay.cut(host.edge.link, "up" if act.undo else "down")
+                self._underlay.cut(host.uplink_host.link, "up" if act.undo else "down")
             case a.Roam() | a.NatRebind():
-                host.move()
+                host.change_address()
             case a.Clock(_, jump, drift):
                 host.change_clocks(jump, drift)
             case a.DiskFull() if act.undo:
@@ -81,7 +81,7 @@ class RealActions:
             case a.CorruptState():
                 host.corrupt()
             case a.CopyState():
-                host.become(self._hosts[act.original])
+                host.clone_from(self._hosts[act.original])
             case a.Advertise() | a.Withdraw():
                 host.set_probe_target(exists=isinstance(act.action, a.Advertise))
             case _:

@@ -1,10 +1,9 @@
-"""Makes the clocks of a Python process wrong, as a file says.
+"""Skews the clocks of a Python process by patching the `time` module, under the control of a file.
 
-The file contains `WALL RATE`: the seconds by which the wall clock is ahead, and the seconds that the monotonic clock
-counts in a second.
+The file contains `OFFSET RATE`: the seconds by which the wall clock is ahead, and the speed of the monotonic clock.
 
-This module is loaded by a `sitecustomize` before anything else. So it affects everything that asks Python for the time:
-`time.time`, `time.monotonic` and their forms in nanoseconds. Timeouts within C libraries follow the true clock.
+A `sitecustomize` loads this module first, so it affects all callers of `time.time`, `time.monotonic` and their
+nanosecond variants. Timeouts within C libraries follow the true clock.
 """
 
 from __future__ import annotations
@@ -22,17 +21,17 @@ class SkewedClocks:
     def __init__(self, path: str) -> None:
         self._path = path
         self._true_wall, self._true_monotonic = time.time, time.monotonic
-        self._ahead, self._rate = 0.0, 1.0
-        self._since = self._counted = self._polled_at = self._true_monotonic()
-        self._changed = -1
+        self._offset, self._rate = 0.0, 1.0
+        self._base_time = self._base_value = self._polled_at = self._true_monotonic()
+        self._mtime = -1
 
     def wall(self) -> float:
         self._poll()
-        return self._true_wall() + self._ahead
+        return self._true_wall() + self._offset
 
     def monotonic(self) -> float:
         self._poll()
-        return self._counted + (self._true_monotonic() - self._since) * self._rate
+        return self._base_value + (self._true_monotonic() - self._base_time) * self._rate
 
     def _poll(self) -> None:
         now = self._true_monotonic()
@@ -40,15 +39,15 @@ class SkewedClocks:
             return
         self._polled_at = now
         try:
-            changed = os.stat(self._path).st_mtime_ns
-            if changed == self._changed:
+            mtime = os.stat(self._path).st_mtime_ns
+            if mtime == self._mtime:
                 return
-            ahead, rate = Path(self._path).read_text().split()
+            offset, rate = Path(self._path).read_text().split()
         except (OSError, ValueError):
             return
         # The monotonic clock never jumps. From now on it only runs at another rate.
-        self._counted, self._since = self._counted + (now - self._since) * self._rate, now
-        self._changed, self._ahead, self._rate = changed, float(ahead), float(rate)
+        self._base_value, self._base_time = self._base_value + (now - self._base_time) * self._rate, now
+        self._mtime, self._offset, self._rate = mtime, float(offset), float(rate)
 
 
 def install(path: str) -> None:

@@ -1,8 +1,7 @@
-"""Sends requests to many daemons at the same time, without waiting, because a daemon may be paused.
+"""Sends requests to a daemon's control socket without blocking, because the daemon may be paused.
 
-A `ControlClient` sends one request at a time, and calls a function with the answer. If a daemon does not answer in
-time, it counts as silent, and the connection is made anew. So a late answer is never taken for the answer to another
-request.
+A `ControlClient` has one request in flight, and passes the reply to a callback. After a timeout it reports `NO_REPLY`
+and reconnects, so that a late reply is never attributed to the next request.
 """
 
 from __future__ import annotations
@@ -21,38 +20,38 @@ from smeg.errors import Problem, RemoteError
 Reply = Mapping[str, Any] | Problem
 OnReply = Callable[[Reply], None]
 NO_REPLY = "no-answer"
-"""The code of the problem that stands for no answer."""
+"""The problem code for a timeout."""
 MAX_WAITING = 256
-"""Requests that wait. Further requests are answered with `NO_REPLY` at once."""
+"""The limit on queued requests. Further requests fail with `NO_REPLY` at once."""
 
 
 class ControlClient:
     def __init__(self, reactor: Reactor, path: Path, timeout: float) -> None:
-        """`path` is the control socket as seen from here. `timeout` is the time for one answer in seconds."""
+        """`path` is the control socket as seen from this process. `timeout` is in seconds per request."""
         self._reactor = reactor
         self._path = path
         self._timeout = timeout
         self._socket: zmq.Socket[bytes] | None = None
-        self._waiting: deque[tuple[bytes, OnReply]] = deque()
-        self._asked: OnReply | None = None
-        self._number = 0
+        self._queue: deque[tuple[bytes, OnReply]] = deque()
+        self._in_flight: OnReply | None = None
+        self._request_id = 0
 
-    def ask(self, answered: OnReply, command: str, **arguments: Any) -> None:
-        """Send a request. `answered` is called later with the answer, after the answers to earlier requests."""
-        if len(self._waiting) >= MAX_WAITING:
-            answered(_silence("too many requests wait"))
+    def ask(self, on_reply: OnReply, command: str, **arguments: Any) -> None:
+        """Queue a request. `on_reply` is called later, in the order of the requests."""
+        if len(self._queue) >= MAX_WAITING:
+            on_reply(_no_reply("too many requests wait"))
             return
-        self._waiting.append((encode_request(Command(command, arguments)), answered))
-        self._send()
+        self._queue.append((encode_request(Command(command, arguments)), on_reply))
+        self._send_next()
 
     @property
     def busy(self) -> bool:
-        return self._asked is not None or bool(self._waiting)
+        return self._in_flight is not None or bool(self._queue)
 
-    def _send(self) -> None:
-        if self._asked is not None or not self._waiting:
+    def _send_next(self) -> None:
+        if self._in_flight is not None or not self._queue:
             return
-        request, self._asked = self._waiting.popleft()
+        request, self._in_flight = self._queue.popleft()
         if self._socket is None:
             self._socket = self._reactor.context.socket(zmq.DEALER)
             self._socket.setsockopt(zmq.LINGER, 0)
@@ -60,29 +59,29 @@ class ControlClient:
             self._socket.connect(f"ipc://{self._path}")
             self._reactor.watch(self._socket, self._read)
         self._socket.send_multipart([b"", request])
-        self._number += 1
-        number = self._number
-        self._reactor.call(self._timeout, lambda: self._give_up(number))
+        self._request_id += 1
+        request_id = self._request_id
+        self._reactor.call(self._timeout, lambda: self._on_timeout(request_id))
 
     def _read(self) -> None:
         while self._socket is not None and self._socket.poll(0):
             data = self._socket.recv_multipart()[-1]
-            answered, self._asked = self._asked, None
-            if answered is not None:
+            on_reply, self._in_flight = self._in_flight, None
+            if on_reply is not None:
                 try:
-                    answer: Reply = decode_reply(data)
+                    reply: Reply = decode_reply(data)
                 except RemoteError as error:
-                    answer = error.problem
-                answered(answer)
-            self._send()
+                    reply = error.problem
+                on_reply(reply)
+            self._send_next()
 
-    def _give_up(self, number: int) -> None:
-        if self._asked is None or number != self._number:
+    def _on_timeout(self, request_id: int) -> None:
+        if self._in_flight is None or request_id != self._request_id:
             return
         self._disconnect()
-        answered, self._asked = self._asked, None
-        answered(_silence(f"no answer within {self._timeout:g} s"))
-        self._send()
+        on_reply, self._in_flight = self._in_flight, None
+        on_reply(_no_reply(f"no answer within {self._timeout:g} s"))
+        self._send_next()
 
     def _disconnect(self) -> None:
         if self._socket is not None:
@@ -91,5 +90,5 @@ class ControlClient:
             self._socket = None
 
 
-def _silence(why: str) -> Problem:
+def _no_reply(why: str) -> Problem:
     return Problem(NO_REPLY, why, "see whether the daemon runs")

@@ -1,14 +1,14 @@
-"""Hosts as network namespaces: a private network on one machine, in which real daemons can run and be killed.
+"""Emulates hosts on a private network with Linux namespaces, so that real daemons can be run and killed in tests.
 
-- A `World` is one process with its own network, mount and process namespaces. In them is a bridge: the underlay switch.
+- A `World` is one process with its own network, mount and PID namespaces. It has a Linux bridge: the underlay switch.
 - A `Host` is another process inside the world. It has its own network, mounts and host name, a private `/run`, and one
-  link to the switch.
+  veth link to the switch.
 
 Without root, all of this is in a user namespace in which the caller is root.
 
-Nothing here touches the machine's own network, and nothing outlives the `World`. Its first process ends when the pipe
-from its creator is closed: by `close`, by an exception or by `kill -9`. The kernel then ends every process, interface,
-mount and folder inside. A process that the creator forks without exec keeps that pipe open, too.
+Nothing here touches the machine's own network, and nothing outlives the `World`. Its PID 1 exits when the pipe from its
+creator is closed: by `close`, by an exception or by `kill -9`. The kernel then destroys every process, interface, mount
+and folder inside. A process that the creator forks without exec also keeps that pipe open.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ UNDERLAY_6 = IPv6Network("fd77::/64")
 TUN = "/dev/net/tun"
 
 # The first process of the world ignores SIGCHLD, so that the kernel reaps the orphans of daemons.
-_WORLD = """
+_WORLD_SETUP = """
 mount -t tmpfs -o mode=755 tmpfs /run
 ip link set lo up
 ip link add underlay type bridge stp_state 0 forward_delay 0 mcast_snooping 0
@@ -45,10 +45,9 @@ echo ready
 exec env --ignore-signal=CHLD cat >/dev/null 2>&1
 """
 
-# Process 1 is the first one of the world, so `netns 1` is the namespace of the switch. Without sysfs (refused in some
-# containers) everything but /sys/class/net works. Duplicate address detection would delay the use of an IPv6 address by
-# a second.
-_HOST = """
+# `netns 1` is the namespace of the world's PID 1, which has the switch. Without sysfs (refused in some containers)
+# everything but /sys/class/net works. Duplicate address detection would delay IPv6 addresses by a second.
+_HOST_SETUP = """
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/home
 [ /var/run -ef /run ] || mount --bind /run /var/run
@@ -73,7 +72,7 @@ class Host:
     def __init__(self, name: str, number: int, holder: Namespaces) -> None:
         self.name = name
         self.number = number
-        """The number of the host, from 1. The addresses follow from it."""
+        """The host's number, from 1, which determines its addresses."""
         self._holder = holder
         self._started: list[Process] = []
         self.folder = Path(f"/proc/{holder.pid}/root{HOME}")
@@ -93,7 +92,7 @@ class Host:
         return address(self.number, family)
 
     def command_line(self, argv: Sequence[str]) -> list[str]:
-        """The command that runs `argv` on this host, for a caller that starts the program itself."""
+        """The `nsenter` command that runs `argv` on this host, for a caller that starts the process itself."""
         return self._holder.enter(argv, HOME)
 
     def run(
@@ -105,22 +104,22 @@ class Host:
         check: bool = True,
         env: Mapping[str, str] | None = None,
     ) -> subprocess.CompletedProcess[str]:
-        """Run a command to its end, in text mode, and keep its output.
+        """Run a command to completion, and capture its output as text.
 
-        Raises `subprocess.CalledProcessError` on a status other than 0, unless `check` is false. Raises
-        `subprocess.TimeoutExpired` after `timeout` seconds, when the command has been killed.
+        Raises `subprocess.CalledProcessError` on a status other than 0, unless `check` is false. After `timeout`
+        seconds, kills the command and raises `subprocess.TimeoutExpired`.
         """
-        done = self._holder.run(argv, HOME, timeout, input, env)
+        result = self._holder.run(argv, HOME, timeout, input, env)
         if check:
-            done.check_returncode()
-        return done
+            result.check_returncode()
+        return result
 
     def start(self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, log: Path | None = None) -> Process:
-        """Start a program that keeps running, in a session of its own. Its output is added to `log`, by default in
+        """Start a background process in a new session. Its output is appended to `log`, by default a file in
         `folder`."""
         log = log or self.folder / f"{Path(argv[0]).name}.log"
         with log.open("ab") as output:
-            entered = subprocess.Popen(
+            nsenter = subprocess.Popen(
                 self._holder.enter(argv, HOME),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
@@ -128,19 +127,18 @@ class Host:
                 env=environment(env),
                 start_new_session=True,
             )
-        self._holder.follow(entered)
-        process = Process(entered, argv, log)
+        self._holder.track(nsenter)
+        process = Process(nsenter, argv, log)
         self._started = [one for one in self._started if one.running] + [process]
         return process
 
     def resume_all(self) -> None:
-        """Continue all stopped programs, because the world ends."""
+        """Send SIGCONT to all stopped processes, so that they can exit with the world."""
         for process in self._started:
             process.resume()
 
     def converse(self, argv: Sequence[str]) -> subprocess.Popen[bytes]:
-        """Start a program that is controlled through pipes. It ends with the world, or when its standard input is
-        closed."""
+        """Start a process with pipes for stdin and stdout. It exits with the world, or when its stdin is closed."""
         return self._holder.converse(argv, HOME)
 
     def counters(self, name: str) -> str:
@@ -148,7 +146,7 @@ class Host:
         return Path(f"/proc/{self._holder.pid}/net/{name}").read_text()
 
     def spawn_shell(self) -> int:
-        """Open a shell for a person on this terminal. Returns its exit status when the person leaves it."""
+        """Open an interactive shell on this terminal, and return its exit status."""
         shell = os.environ.get("SHELL", "/bin/sh")
         return subprocess.call(self._holder.enter([shell], HOME), env=environment({"PS1": f"{self.name}$ "}))
 
@@ -162,17 +160,17 @@ class World:
             if not shutil.which(tool, path=path()):
                 raise LocalError("tool-missing", f"there is no `{tool}` here", "install util-linux and iproute2")
         namespaces = ["--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        self._flags: list[str] = []
+        self._nsenter_flags: list[str] = []
         if os.geteuid() != 0:
             namespaces += ["--user", "--map-root-user"]
-            self._flags += ["--user", "--preserve-credentials"]
-        self._holder = Namespaces(["unshare", *namespaces, *_shell(_WORLD)], self._flags)
+            self._nsenter_flags += ["--user", "--preserve-credentials"]
+        self._holder = Namespaces(["unshare", *namespaces, *_shell(_WORLD_SETUP)], self._nsenter_flags)
         self._hosts: dict[str, Host] = {}
         self._holders: list[Namespaces] = []
 
     @staticmethod
     def check() -> Problem | None:
-        """Why a world cannot be made here, or None if it can. This is found out by making one with a host."""
+        """Try to create a world with one host. Returns the problem, or None on success."""
         try:
             with World() as world:
                 world.host("probe")
@@ -193,23 +191,23 @@ class World:
             f"{address(number, 4)}/{UNDERLAY_4.prefixlen}",
             f"{address(number, 6)}/{UNDERLAY_6.prefixlen}",
         ]
-        unshare = ["unshare", "--net", "--mount", "--uts", *_shell(_HOST), name, f"host{number}", *addresses]
-        holder = Namespaces(self._holder.enter(unshare, "/"), self._flags)
+        unshare = ["unshare", "--net", "--mount", "--uts", *_shell(_HOST_SETUP), name, f"host{number}", *addresses]
+        holder = Namespaces(self._holder.enter(unshare, "/"), self._nsenter_flags)
         self._holders.append(holder)
         self._hosts[name] = Host(name, number, holder)
         return self._hosts[name]
 
     def run(self, argv: Sequence[str], *, timeout: float = 30.0) -> subprocess.CompletedProcess[str]:
-        """Run a command in the namespace of the switch (`ip`, `bridge`, `tc`, `nft`), whatever its status, and keep its
-        output."""
+        """Run a command (`ip`, `bridge`, `tc`, `nft`) in the switch's namespace, and capture its output. Does not check
+        the exit status."""
         return self._holder.run(argv, "/", timeout)
 
     def converse(self, argv: Sequence[str]) -> subprocess.Popen[bytes]:
-        """Start a program in the namespace of the switch that is controlled through pipes."""
+        """Start a process in the switch's namespace, with pipes for stdin and stdout."""
         return self._holder.converse(argv, "/")
 
     def wireguard(self) -> Literal["kernel", "userspace"]:
-        """The WireGuard that the hosts can have: the kernel's if there is one. Raises `LocalError` `no-backend`."""
+        """Probe which WireGuard the hosts can use, preferring the kernel's. Raises `LocalError` `no-backend`."""
         if self.run(["ip", "link", "add", "probe", "type", "wireguard"]).returncode == 0:
             self.run(["ip", "link", "delete", "probe"])
             return "kernel"
@@ -223,12 +221,12 @@ class World:
             raise LocalError(
                 "no-backend",
                 f"the kernel has no WireGuard, and wireguard-go cannot open {TUN}",
-                _remedy_for_tun(),
+                _tun_hint(),
             )
         return "userspace"
 
     def close(self) -> None:
-        """End all processes of the world. Returns when they are gone. A second call does no harm."""
+        """Kill all processes of the world, and wait until they are gone. Idempotent."""
         for host in self._hosts.values():
             host.resume_all()
         holders = (self._holder, *self._holders)
@@ -254,7 +252,7 @@ def address(number: int, family: Literal[4, 6]) -> IPv4Address | IPv6Address:
     return UNDERLAY_4[number] if family == 4 else UNDERLAY_6[high << 16 | low]
 
 
-def _remedy_for_tun() -> str:
+def _tun_hint() -> str:
     if Path(TUN).exists() and os.geteuid() != 0:
         return f"run this as root, or let users open the device: sudo chmod 666 {TUN}"
     return f"run `modprobe tun` as root, or start the container with --device {TUN}"

@@ -1,4 +1,4 @@
-"""The search path for programs that are started from this installation."""
+"""Builds the PATH for processes that tests and scenarios start."""
 
 from __future__ import annotations
 
@@ -8,6 +8,6 @@ from pathlib import Path
 
 
 def path() -> str:
-    """First comes this installation, and last the folders of root, which users often lack."""
+    """This installation's scripts come first. The sbin folders come last, because a user's PATH often lacks them."""
     own = Path(sys.executable).parent
     return f"{own}:{os.environ.get('PATH', os.defpath)}:/usr/local/sbin:/usr/sbin:/sbin"

@@ -1,5 +1,5 @@
-"""Finds out what this machine can do by trying it in a temporary world, and lists what the real world therefore cannot
-do or observe of a script. This is reported before anything is started."""
+"""Probes the kernel's features in temporary namespaces, and lists the parts of a script that the real testbed cannot
+execute or observe on this machine. They are reported before the run starts."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ from scenarios.script.verb import LinkFeature
 
 NO_NETEM = "this kernel has no netem, nor packet sockets: as root, modprobe sch_netem, or play it on another machine"
 MAX_LATENCY = 0.4
-"""Seconds in one direction. The handshake of a connection takes three and a half round trips, and may take 3 s at
-most."""
+"""One-way, in seconds. A gossip connection's handshake takes 3.5 round trips, and times out after 3 s."""
 TOO_FAR = f"daemons cannot dial hosts that are more than {MAX_LATENCY:g} s away: a handshake has to end within 3 s"
 USERSPACE_DELAY = "this kernel has no netem: a program delays each frame instead, and takes CPU time for it"
 NO_DROPS = "there is no nftables that drops at a switch: install nftables, or modprobe nft_meta_bridge"
@@ -37,11 +36,13 @@ _BRIDGE = (
     ' add rule bridge probe c iifname "host1" drop'
 )
 _LOSS = "add rule bridge probe c numgen random mod 100 < 5 drop"
-_DOUBLES = (
+_DUPLICATION = (
     'add table netdev probe; add chain netdev probe c { type filter hook egress device "host1" priority 0 ; };'
     ' add rule netdev probe c numgen random mod 100 < 5 dup to "host1"'
 )
-_FRAMES = "import socket; socket.socket(socket.AF_PACKET, socket.SOCK_RAW).setsockopt(263, 15, 1)"
+_RAW_SOCKET = (
+    "import socket; socket.socket(socket.AF_PACKET, socket.SOCK_RAW).setsockopt(263, 15, 1)"  # PACKET_VNET_HDR
+)
 _NAT = (
     "add table ip probe; add chain ip probe c { type nat hook postrouting priority 100 ; };"
     ' add rule ip probe c oifname "eth0" masquerade'
@@ -52,16 +53,14 @@ _NAT = (
 class KernelFeatures:
     backend: Literal["kernel", "userspace"]
     can_drop: bool
-    """Whether the switch can drop packets between hosts."""
+    """Whether nftables can drop packets at the switch (a Linux bridge)."""
     can_drop_randomly: bool
-    """Whether it can drop packets at random."""
     netem: bool
     can_delay: bool
-    """Whether links can be made slow, by netem or by a program between a link and the switch."""
+    """Whether packets can be delayed, by netem or by the user-space relay `slow_links.py`."""
     can_duplicate: bool
-    """Whether messages can be duplicated, by netem or without it."""
+    """Whether packets can be duplicated, by netem or by nftables' `dup`."""
     can_nat: bool
-    """Whether a host can be a NAT."""
 
 
 def probe_kernel() -> KernelFeatures:
@@ -69,75 +68,74 @@ def probe_kernel() -> KernelFeatures:
     with World() as world:
         host = world.host("probe")
         backend = world.wireguard()
-        can_drop = _nft(world, _BRIDGE)
+        can_drop = _try_nft(world, _BRIDGE)
         netem = world.run(["tc", "qdisc", "add", "dev", host.link, "root", "netem", "delay", "1ms"]).returncode == 0
         return KernelFeatures(
             backend,
             can_drop,
-            can_drop and _nft(world, _LOSS),
+            can_drop and _try_nft(world, _LOSS),
             netem,
-            netem or world.run([sys.executable, "-I", "-S", "-c", _FRAMES]).returncode == 0,
-            netem or _nft(world, _DOUBLES),
+            netem or world.run([sys.executable, "-I", "-S", "-c", _RAW_SOCKET]).returncode == 0,
+            netem or _try_nft(world, _DUPLICATION),
             host.run(["nft", _NAT], check=False).returncode == 0,
         )
 
 
-def _nft(world: World, rules: str) -> bool:
+def _try_nft(world: World, rules: str) -> bool:
     return world.run(["nft", rules]).returncode == 0
 
 
-def limits(script: Script, abilities: KernelFeatures) -> list[Limitation]:
-    return [*_of_hosts(script, abilities), *_of_acts(script, abilities), *_of_checks(script)]
+def limits(script: Script, features: KernelFeatures) -> list[Limitation]:
+    return [*_host_limitations(script, features), *_action_limitations(script, features), *_check_limitations(script)]
 
 
-def _of_hosts(script: Script, abilities: KernelFeatures) -> Iterator[Limitation]:
+def _host_limitations(script: Script, features: KernelFeatures) -> Iterator[Limitation]:
     for group in script.hosts:
         about = f"hosts.{group.name}"
         if group.certified:
-            yield Limitation(group.line, f"{about}: certified", NO_CERTIFICATE_EXPIRY, True)
+            yield Limitation(group.line, f"{about}: certified", NO_CERTIFICATE_EXPIRY, fatal=True)
         if group.speaks != "this":
-            yield Limitation(group.line, f"{about}: speaks {group.speaks}", NO_OTHER_VERSIONS, True)
+            yield Limitation(group.line, f"{about}: speaks {group.speaks}", NO_OTHER_VERSIONS, fatal=True)
         if group.processor:
-            yield Limitation(group.line, f"{about}: processor", NO_CPU_LIMITS, True)
-        if group.nat and not abilities.can_nat:
-            yield Limitation(group.line, f"{about}: nat", NO_NAT, True)
-        if (group.firewall or not group.udp) and not abilities.can_drop:
-            yield Limitation(group.line, f"{about}: {'udp' if not group.udp else 'firewall'}", NO_DROPS, True)
-        if group.latency and not abilities.netem:
-            yield _slow(group.line, f"{about}: latency", abilities)
+            yield Limitation(group.line, f"{about}: processor", NO_CPU_LIMITS, fatal=True)
+        if group.nat and not features.can_nat:
+            yield Limitation(group.line, f"{about}: nat", NO_NAT, fatal=True)
+        if (group.firewall or not group.udp) and not features.can_drop:
+            yield Limitation(group.line, f"{about}: {'udp' if not group.udp else 'firewall'}", NO_DROPS, fatal=True)
+        if group.latency and not features.netem:
+            yield _delay_limitation(group.line, f"{about}: latency", features)
         if group.latency > MAX_LATENCY:
-            yield Limitation(group.line, f"{about}: latency {group.latency:g} s", TOO_FAR, True)
-        if group.loss and not abilities.can_drop_randomly:
-            yield Limitation(group.line, f"{about}: loss", NO_RANDOM_DROPS, True)
+            yield Limitation(group.line, f"{about}: latency {group.latency:g} s", TOO_FAR, fatal=True)
+        if group.loss and not features.can_drop_randomly:
+            yield Limitation(group.line, f"{about}: loss", NO_RANDOM_DROPS, fatal=True)
 
 
-def _of_acts(script: Script, abilities: KernelFeatures) -> Iterator[Limitation]:
+def _action_limitations(script: Script, features: KernelFeatures) -> Iterator[Limitation]:
     for event in script.timeline:
         action, verb = event.action, a.WORDS[type(event.action)]
         match action.needs:
-            case LinkFeature.DELAY if not abilities.netem:
-                yield _slow(event.line, verb, abilities)
-            case LinkFeature.DUPLICATE if not abilities.can_duplicate:
-                yield Limitation(event.line, verb, NO_DUPLICATION, True)
-            case LinkFeature.DROP_AT_RANDOM if not abilities.can_drop_randomly:
-                yield Limitation(event.line, verb, NO_RANDOM_DROPS, True)
-            case LinkFeature.DROP if not abilities.can_drop:
-                yield Limitation(event.line, verb, NO_DROPS, True)
+            case LinkFeature.DELAY if not features.netem:
+                yield _delay_limitation(event.line, verb, features)
+            case LinkFeature.DUPLICATE if not features.can_duplicate:
+                yield Limitation(event.line, verb, NO_DUPLICATION, fatal=True)
+            case LinkFeature.DROP_AT_RANDOM if not features.can_drop_randomly:
+                yield Limitation(event.line, verb, NO_RANDOM_DROPS, fatal=True)
+            case LinkFeature.DROP if not features.can_drop:
+                yield Limitation(event.line, verb, NO_DROPS, fatal=True)
         if isinstance(action, a.Throttle):
-            yield Limitation(event.line, verb, NO_CPU_LIMITS, True)
+            yield Limitation(event.line, verb, NO_CPU_LIMITS, fatal=True)
         if isinstance(action, a.Delay) and action.by > MAX_LATENCY:
-            yield Limitation(event.line, verb, TOO_FAR, True)
+            yield Limitation(event.line, verb, TOO_FAR, fatal=True)
 
 
-def _slow(line: int, what: str, abilities: KernelFeatures) -> Limitation:
-    if abilities.can_delay:
-        return Limitation(line, f"{what} by the kernel", USERSPACE_DELAY, False)
-    return Limitation(line, what, NO_NETEM, True)
+def _delay_limitation(line: int, what: str, features: KernelFeatures) -> Limitation:
+    if features.can_delay:
+        return Limitation(line, f"{what} by the kernel", USERSPACE_DELAY, fatal=False)
+    return Limitation(line, what, NO_NETEM, fatal=True)
 
 
 def moves_peers(script: Script) -> bool:
-    """Whether the script may change the address of a peer. Peers are dialled, so others have to learn the new
-    address."""
+    """Whether the script may change a peer's address, which the peer then has to discover and publish."""
     roams = (event.action for event in script.timeline if isinstance(event.action, a.Roam))
     moved = tuple(selector for roam in roams for selector in roam.hosts if selector != OfRole("client"))
     return any(group.role == "peer" for group in script.possible_groups(Selection(moved)))
@@ -148,14 +146,14 @@ def needs_slow_links(script: Script) -> bool:
     return delays or any(group.latency for group in script.hosts)
 
 
-def _of_checks(script: Script) -> Iterator[Limitation]:
+def _check_limitations(script: Script) -> Iterator[Limitation]:
     for one in script.expect:
         match one.check:
             case e.Bounded():
                 why = "queues are looked at only twice a second"
-                yield Limitation(one.line, "bounded: queues in between", why, False, one.about)
+                yield Limitation(one.line, "bounded: queues in between", why, fatal=False, about=one.about)
             case e.Dropped() | e.Kept():
-                yield Limitation(one.line, one.text, "real daemons do not show which records they have", True)
+                yield Limitation(one.line, one.text, "real daemons do not show which records they have", fatal=True)
             case e.NoLoop():
                 why = "only packets that are sent can loop, not all possible ones"
-                yield Limitation(one.line, "no-loop: packets that nobody sends", why, False, one.about)
+                yield Limitation(one.line, "no-loop: packets that nobody sends", why, fatal=False, about=one.about)

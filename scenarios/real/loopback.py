@@ -1,6 +1,7 @@
-"""Hosts without namespaces, for a machine that allows none: each host is only a folder, and its daemon uses loopback.
+"""Provides hosts for the demo on a machine that forbids namespaces: each is only a folder, and its daemon uses
+loopback.
 
-Such hosts need no rights, and cannot have tunnels. They offer those methods of `hosts.py` that the demonstration uses.
+Such hosts need no privileges, and cannot have tunnels. They implement the part of `hosts.py` that the demo uses.
 """
 
 from __future__ import annotations
@@ -19,13 +20,13 @@ from scenarios.real.namespaces import environment
 COMMAND_TIMEOUT = 30.0
 """In seconds."""
 
-# The shell becomes the program. Its child waits until the pipe from the creator is closed, which `kill -9` also does,
-# and then kills the process group.
-_ENDS_WITH_CREATOR = 'exec 3<&0; { read -r _ <&3; kill -KILL 0; } & exec "$@" </dev/null 3<&-'
+# The shell execs the command. A background subshell kills the process group when the pipe from the parent is closed,
+# which also happens if the parent gets SIGKILL.
+_EXIT_WITH_PARENT = 'exec 3<&0; { read -r _ <&3; kill -KILL 0; } & exec "$@" </dev/null 3<&-'
 
 
 class LoopbackProcess:
-    """A program that runs until it is killed, or until the process that has started it ends."""
+    """A process that runs until it is killed, or until its parent exits."""
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
         self._process = process
@@ -36,7 +37,7 @@ class LoopbackProcess:
         return self._process.poll() is None
 
     def kill9(self) -> None:
-        """Kill the program. Returns when it is gone."""
+        """Send SIGKILL, and wait until the process is gone."""
         self._process.kill()
         self._process.communicate()
 
@@ -44,11 +45,11 @@ class LoopbackProcess:
 class LoopbackHost:
     """A folder in which a daemon and its commands run. Made by `LoopbackWorld.host`."""
 
-    def __init__(self, name: str, folder: Path, ending: ExitStack) -> None:
+    def __init__(self, name: str, folder: Path, cleanup: ExitStack) -> None:
         self.name = name
         self.folder = folder
-        self._ending = ending
-        # By these variables, `smeg-cli` finds this host's daemon, and not a daemon that is installed on the machine.
+        self._cleanup = cleanup
+        # These variables point `smeg-cli` at this host's daemon instead of one installed on the machine.
         self._environment = environment(
             {
                 "HOME": str(folder),
@@ -77,7 +78,7 @@ class LoopbackHost:
         """Like `Host.start`."""
         with (self.folder / f"{argv[0]}.log").open("ab") as log:
             started = subprocess.Popen(
-                ["sh", "-c", _ENDS_WITH_CREATOR, "sh", *argv],
+                ["sh", "-c", _EXIT_WITH_PARENT, "sh", *argv],
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=subprocess.STDOUT,
@@ -86,7 +87,7 @@ class LoopbackHost:
                 start_new_session=True,
             )
         process = LoopbackProcess(started)
-        self._ending.callback(process.kill9)
+        self._cleanup.callback(process.kill9)
         return process
 
     def spawn_shell(self) -> int:
@@ -96,18 +97,18 @@ class LoopbackHost:
 
 
 class LoopbackWorld:
-    """Hosts whose programs and folders are gone at the end of the block `with LoopbackWorld() as world`."""
+    """A context manager that kills its hosts' processes and deletes their folders on exit."""
 
     def __init__(self) -> None:
-        self._ending = ExitStack()
-        self._folder = Path(self._ending.enter_context(tempfile.TemporaryDirectory(prefix="smeg-")))
+        self._cleanup = ExitStack()
+        self._folder = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="smeg-")))
 
     def host(self, name: str) -> LoopbackHost:
         (self._folder / name).mkdir()
-        return LoopbackHost(name, self._folder / name, self._ending)
+        return LoopbackHost(name, self._folder / name, self._cleanup)
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        self._ending.close()
+        self._cleanup.close()

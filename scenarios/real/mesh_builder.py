@@ -1,5 +1,5 @@
-"""Forms the meshes of a real world: daemons start, make meshes, and join them with tokens, as people would have them
-do."""
+"""Forms the meshes of the real testbed as a user would: starts the daemons, then runs `new-mesh`, `invite` and
+`join-mesh`."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from scenarios.script.model import Script
 from smeg.errors import LocalError, Problem
 
 BATCH_SIZE = 3
-"""Daemons that start or join a mesh at the same time. More would only wait for each other."""
+"""The number of daemons that start or join concurrently. More would only compete for the CPU."""
 Wait = Callable[[str, Callable[[], bool]], None]
-"""Waits until a condition is true. The text describes it. Raises `LocalError` if that takes too long."""
+"""Waits until a condition is true. The text describes the condition. Raises `LocalError` on a timeout."""
 
 
 class MeshBuilder:
-    """All methods raise `LocalError` if a daemon refuses something or does not answer."""
+    """All methods raise `LocalError` if a daemon refuses a request or does not reply."""
 
     def __init__(
         self, script: Script, hosts: Mapping[str, RealHost], views: Mapping[str, ViewPoller], wait: Wait
@@ -37,7 +37,7 @@ class MeshBuilder:
 
     def _start(self, names: Sequence[str]) -> None:
         for name in names:
-            self._hosts[name].begin()
+            self._hosts[name].start_daemon()
             self._views[name].poll()
         self._wait(f"{len(names)} daemons answer", lambda: all(self._views[name].fresh for name in names))
 
@@ -52,15 +52,15 @@ class MeshBuilder:
 
     def _request(self, names: Sequence[str], command: str, **arguments: object) -> list[Mapping[str, Any]]:
         """Send a command to these daemons at the same time, and wait for their results."""
-        answers: list[Reply] = []
+        replies: list[Reply] = []
         for name in names:
-            self._hosts[name].commands.ask(answers.append, command, **arguments)
-        self._wait(f"{', '.join(names)} answer {command}", lambda: len(answers) == len(names))
-        for answer in answers:
-            if isinstance(answer, Problem):
-                what = f"{' or '.join(names)} refuses {command}: {answer.message}"
-                raise LocalError("never-formed", what, answer.hint or "see whether its meshes can work")
-        return [answer for answer in answers if not isinstance(answer, Problem)]
+            self._hosts[name].commands.ask(replies.append, command, **arguments)
+        self._wait(f"{', '.join(names)} answer {command}", lambda: len(replies) == len(names))
+        for reply in replies:
+            if isinstance(reply, Problem):
+                what = f"{' or '.join(names)} refuses {command}: {reply.message}"
+                raise LocalError("never-formed", what, reply.hint or "see whether its meshes can work")
+        return [reply for reply in replies if not isinstance(reply, Problem)]
 
 
 def _batches(names: Sequence[str]) -> Iterator[Sequence[str]]:

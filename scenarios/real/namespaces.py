@@ -1,4 +1,4 @@
-"""Keeps a set of namespaces alive, and runs commands in them."""
+"""Keeps a set of Linux namespaces alive with a holder process, and runs commands in them with `nsenter`."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from smeg.errors import LocalError
 HOME = "/run/home"
 """The state folder of every host, as seen inside it."""
 START_TIMEOUT = 20.0
-"""In seconds; for one namespace to be made, on a slow machine."""
+"""Seconds allowed for creating the namespaces, on a slow machine."""
 
 _FORBIDDEN = {
     "/proc/sys/kernel/unprivileged_userns_clone": "0",
     "/proc/sys/user/max_user_namespaces": "0",
     "/proc/sys/kernel/apparmor_restrict_unprivileged_userns": "1",
 }
-"""Settings that keep users from making user namespaces, with the value that does."""
+"""The sysctl values that forbid unprivileged user namespaces."""
 
 
 class Namespaces:
@@ -34,7 +34,7 @@ class Namespaces:
         """`argv` forks the holder and waits for it. `flags` are additional options for `nsenter` to enter its
         namespaces."""
         self._flags = tuple(flags)
-        self._entered: list[subprocess.Popen[bytes]] = []
+        self._nsenters: list[subprocess.Popen[bytes]] = []
         self._process = subprocess.Popen(
             list(argv),
             stdin=subprocess.PIPE,
@@ -45,16 +45,18 @@ class Namespaces:
         )
         assert self._process.stdout is not None
         assert self._process.stderr is not None
-        with self._process.stdout as output, self._process.stderr as complaints:
+        with self._process.stdout as output, self._process.stderr as stderr_pipe:
             ready, _, _ = select.select([output], [], [], START_TIMEOUT)
             if not ready or output.readline() != b"ready\n":
                 self._process.kill()
                 self.close()
-                raise _refused(complaints.read().decode(errors="replace").strip() if ready else "it takes too long")
+                raise _creation_error(
+                    stderr_pipe.read().decode(errors="replace").strip() if ready else "it takes too long"
+                )
         pid = child_of(self._process)
         if pid is None:
             self.close()
-            raise _refused("their first process has ended")
+            raise _creation_error("their first process has ended")
         self.pid = pid
 
     def enter(self, argv: Sequence[str], folder: str) -> list[str]:
@@ -71,7 +73,7 @@ class Namespaces:
         input: str | None = None,
         env: Mapping[str, str] | None = None,
     ) -> subprocess.CompletedProcess[str]:
-        """Run a command to its end, whatever its status. The command is killed if waiting for it is interrupted."""
+        """Run a command to completion, without checking its status. It is killed on a timeout or an interrupt."""
         process = subprocess.Popen(
             self.enter(argv, folder),
             stdin=subprocess.DEVNULL if input is None else subprocess.PIPE,
@@ -84,9 +86,8 @@ class Namespaces:
         try:
             out, err = process.communicate(input, timeout)
         except BaseException:
-            # `nsenter` reaps its child, which is the command, and then ends with the same status. If `nsenter` were
-            # killed first, the command would become a zombie of the machine's first process. Closing the world would
-            # then wait until that process reaps it.
+            # Kill the command, not `nsenter`, which reaps it. Otherwise the command would be reparented to the
+            # machine's PID 1, and the PID namespace could not be destroyed until that process reaps the zombie.
             for pid in children(process.pid) or [process.pid]:
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
@@ -99,34 +100,35 @@ class Namespaces:
         return subprocess.CompletedProcess(list(argv), process.returncode, out, err)
 
     def converse(self, argv: Sequence[str], folder: str) -> subprocess.Popen[bytes]:
-        entered = subprocess.Popen(
+        """Start a process with pipes for stdin and stdout."""
+        nsenter = subprocess.Popen(
             self.enter(argv, folder),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             env=environment(None),
             start_new_session=True,
         )
-        self.follow(entered)
-        return entered
+        self.track(nsenter)
+        return nsenter
 
-    def follow(self, entered: subprocess.Popen[bytes]) -> None:
-        """When the world is closed, wait for this process, too."""
-        self._entered = [process for process in self._entered if process.poll() is None] + [entered]
+    def track(self, nsenter: subprocess.Popen[bytes]) -> None:
+        """Add a process to those that `close` waits for."""
+        self._nsenters = [process for process in self._nsenters if process.poll() is None] + [nsenter]
 
     def release(self) -> None:
-        """Let all processes in these namespaces end, without waiting for them."""
+        """Make the holder exit, without waiting for it. If it is PID 1, the kernel kills all processes inside."""
         assert self._process.stdin is not None
         self._process.stdin.close()
 
     def processes(self) -> list[subprocess.Popen[bytes]]:
-        return [self._process, *self._entered]
+        return [self._process, *self._nsenters]
 
     def close(self) -> None:
         self.release()
         wait_for_all(self.processes())
 
 
-def _refused(complaint: str) -> LocalError:
+def _creation_error(message: str) -> LocalError:
     reason = next((f"{path} is {bad}" for path, bad in _FORBIDDEN.items() if read_proc(path) == bad), "")
     if os.geteuid() == 0:
         hint = "start the container with --privileged, if this is a container"
@@ -134,12 +136,12 @@ def _refused(complaint: str) -> LocalError:
         hint = f"run this as root, or ask root to allow user namespaces: {reason}"
     else:
         hint = "run this as root, or where users may make user namespaces"
-    return LocalError("no-namespaces", f"private network namespaces cannot be made here: {complaint}", hint)
+    return LocalError("no-namespaces", f"private network namespaces cannot be made here: {message}", hint)
 
 
 def environment(extra: Mapping[str, str] | None) -> dict[str, str]:
-    """The caller's environment, but with another home, and without the machine's proxies and folders of a session."""
+    """The caller's environment with the hosts' HOME and PATH, and without proxy and XDG variables."""
     own = {name: value for name, value in os.environ.items() if not re.fullmatch(r"XDG_.*|(?i:.*_proxy)", name)}
-    # Programs that are started often should be compiled only once.
+    # Let Python cache bytecode, because daemons are started often.
     own.pop("PYTHONDONTWRITEBYTECODE", None)
     return own | {"PATH": path(), "HOME": HOME} | dict(extra or {})

@@ -1,7 +1,6 @@
-"""Hosts behind a NAT: a private IPv4 network, and a router that lets packets out.
+"""Puts hosts of the real testbed behind a NAT router: a private IPv4 subnet with nftables masquerading.
 
-Only answers get in, and packets that belong to no known connection are dropped. A firewall on a host does the same for
-that host.
+The router drops inbound packets that belong to no tracked connection. `FIREWALL` does the same on a single host.
 """
 
 from __future__ import annotations
@@ -32,6 +31,7 @@ table ip filter {
   }
 }
 """
+"""The router's ruleset. `@` is a placeholder for masquerade flags."""
 FIREWALL = """
 table inet filter {
   chain in {
@@ -41,7 +41,7 @@ table inet filter {
   }
 }
 """
-"""Rules for a host that lets in only answers."""
+"""A stateful firewall that drops unsolicited inbound TCP and UDP."""
 GATEWAY = "192.168.7.1"
 INSIDE = "192.168.7.2"
 """The address of the first host behind a NAT."""
@@ -49,13 +49,13 @@ INSIDE = "192.168.7.2"
 
 class Nat:
     def __init__(self, world: World, host: Host, router: str, number: int, keeps_ports: bool = True) -> None:
-        """Put a host behind a new NAT, whose router has the name `router`. `number` is unique to this NAT. Raises
-        `LocalError` `no-nat` if the kernel cannot translate addresses."""
+        """Put a host behind a new NAT, whose router is named `router`. `number` is unique to this NAT. Without
+        `keeps_ports` the NAT is symmetric. Raises `LocalError` `no-nat` if the kernel has no NAT."""
         self._world = world
         self.router = world.host(router)
         self.host = host
-        self._moves = 0
-        self._count = 0
+        self._address_changes = 0
+        self._host_count = 0
         self._lan = lan = f"lan{number}"
         inside = f"inside{number}"
         self.router.run(["ip", "link", "add", "eth1", "type", "veth", "peer", "name", inside, "netns", "1"])
@@ -82,24 +82,23 @@ class Nat:
         self._world.run(("ip", "link", "set", host.link, "master", self._lan)).check_returncode()
         for argv in (
             ("ip", "address", "flush", "dev", "eth0"),
-            ("ip", "address", "add", f"{IPv4Address(INSIDE) + self._count}/24", "dev", "eth0"),
+            ("ip", "address", "add", f"{IPv4Address(INSIDE) + self._host_count}/24", "dev", "eth0"),
             ("ip", "route", "add", "default", "via", GATEWAY),
         ):
             host.run(argv)
-        self._count += 1
+        self._host_count += 1
 
     @property
     def outside(self) -> str:
-        """The address from which the packets of the host seem to come."""
-        return str(self.router.address(4) + 256 * self._moves)
+        """The NAT's current public address."""
+        return str(self.router.address(4) + 256 * self._address_changes)
 
     def move(self) -> None:
-        """Give the NAT another outer address. Open connections are forgotten, and their other ends are not notified."""
-        # Otherwise, a packet in the middle of a connection would open it again, and the other end would answer with a
-        # reset.
+        """Give the NAT another public address. Open connections break, and their remote ends are not notified."""
+        # With loose tracking, a mid-stream packet would create a new mapping, and the remote end would send a reset.
         self.router.run(["sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0"])
         before = self.outside
-        self._moves += 1
+        self._address_changes += 1
         self.router.run(["ip", "address", "add", f"{self.outside}/16", "dev", "eth0"])
         self.router.run(["ip", "address", "del", f"{before}/16", "dev", "eth0"])
         # The second address was a secondary one of the first, so the kernel has removed both.

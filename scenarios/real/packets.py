@@ -1,5 +1,5 @@
-"""Finds out where packets between real hosts go: whether they arrive, which hosts relay them, and whether any go in a
-circle."""
+"""Implements ping and traceroute between the hosts of the real testbed, and detects routing loops by counting the
+packets whose hop limit has expired."""
 
 from __future__ import annotations
 
@@ -13,37 +13,37 @@ from scenarios.runner.testbed import PacketPath
 
 MAX_HOPS = 12
 TRIES = 2
-"""Packets that are sent for a hop without an answer."""
+"""The number of probes for a hop that does not respond."""
 OUTCOME_TEXTS = {"reply": "arrived", "unreachable": "no way on", "exceeded": "its hop limit is reached"}
 
 
 class _Trace:
-    """Finds the hosts on a path, with packets whose hop limits rise one by one."""
+    """One traceroute: sends echo requests with increasing hop limits."""
 
     def __init__(self, echo: Callable[[int, OnOutcome], None]) -> None:
         self._echo = echo
-        self.passed: list[str] = []
+        self.hops_seen: list[str] = []
         """The addresses that have answered so far, one for each hop."""
         self.last: Outcome | None = None
-        """The outcome of the last packet. None until the end of the path has answered."""
+        """The final outcome. None until the end of the path has responded."""
         self.sent = 0
 
     @property
-    def over(self) -> bool:
-        return self.last is not None or len(self.passed) == MAX_HOPS
+    def is_done(self) -> bool:
+        return self.last is not None or len(self.hops_seen) == MAX_HOPS
 
     def send_next(self) -> None:
         """Send a packet for the next hop, or another one for the same hop."""
-        if not self.over:
+        if not self.is_done:
             self.sent += 1
-            hop = len(self.passed) + 1
-            self._echo(hop, partial(self._answered, hop))
+            hop = len(self.hops_seen) + 1
+            self._echo(hop, partial(self._on_outcome, hop))
 
-    def _answered(self, hop: int, outcome: Outcome) -> None:
-        if self.over or hop != len(self.passed) + 1:
+    def _on_outcome(self, hop: int, outcome: Outcome) -> None:
+        if self.is_done or hop != len(self.hops_seen) + 1:
             return
         if outcome.kind != "failed":
-            self.passed.append(outcome.reporter)
+            self.hops_seen.append(outcome.reporter)
         if outcome.kind == "exceeded":
             self.send_next()
         else:
@@ -57,24 +57,24 @@ class RealPackets:
         self._hosts = hosts
         self.timeout = timeout
         self.addresses: dict[tuple[str, str], str] = {}
-        """The addresses in the overlay by name and mesh, as any host has known them."""
-        self._ended: dict[str, int] = {}
-        """By host: packets that ended there because of their hop limits."""
+        """The overlay addresses by host name and mesh, as reported by any daemon."""
+        self._expired: dict[str, int] = {}
+        """By host: the counter of packets whose hop limit expired there, as far as it is accounted for."""
 
     def begin(self) -> None:
-        self._ended = self._count_ended()
+        self._expired = self._count_expired()
 
-    def _count_ended(self) -> dict[str, int]:
-        return {name: host.ended_by_hop_limit() for name, host in self._hosts.items()}
+    def _count_expired(self) -> dict[str, int]:
+        return {name: host.hop_limit_drops() for name, host in self._hosts.items()}
 
     def exchange(self, sender: str, to: str, answered: Callable[[], None]) -> None:
-        """Send one packet from a host to another. `answered` is called when the answer arrives."""
+        """Send one ping. `answered` is called when the reply arrives."""
 
-        def ended(outcome: Outcome) -> None:
+        def on_outcome(outcome: Outcome) -> None:
             if outcome.kind == "reply":
                 answered()
 
-        self._echo(sender, self.address(sender, to), DEFAULT_HOP_LIMIT, ended)
+        self._echo(sender, self.address(sender, to), DEFAULT_HOP_LIMIT, on_outcome)
 
     def address(self, sender: str, to: str) -> str:
         """The address of a host in the first mesh that it shares with the sender, or otherwise in its first mesh. Empty
@@ -83,21 +83,21 @@ class RealPackets:
         shared = [mesh for mesh in own if (sender, mesh) in self.addresses]
         return next((self.addresses[to, mesh] for mesh in (*shared, *own)), "")
 
-    def _echo(self, sender: str, address: str, hops: int, ended: OnOutcome) -> None:
+    def _echo(self, sender: str, address: str, hops: int, on_outcome: OnOutcome) -> None:
         if not address:
-            ended(Outcome("failed", "has no address"))
+            on_outcome(Outcome("failed", "has no address"))
             return
         pinger = self._hosts[sender].pinger
         assert pinger is not None, "the stage is set up"
-        pinger.send(address, hops, ended)
+        pinger.send(address, hops, on_outcome)
 
     def deliver(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
-        """Send one packet between each of these pairs, all at the same time. Returns whether they were answered."""
-        found: dict[int, Outcome] = {}
+        """Ping between all these pairs concurrently, and wait for the outcomes."""
+        outcomes: dict[int, Outcome] = {}
         for number, (sender, to) in enumerate(pairs):
-            self._echo(sender, self.address(sender, to), DEFAULT_HOP_LIMIT, partial(found.__setitem__, number))
-        self._reactor.run(self.timeout, lambda: len(found) == len(pairs))
-        return [self._packet_path(sender, to, found.get(number)) for number, (sender, to) in enumerate(pairs)]
+            self._echo(sender, self.address(sender, to), DEFAULT_HOP_LIMIT, partial(outcomes.__setitem__, number))
+        self._reactor.run(self.timeout, lambda: len(outcomes) == len(pairs))
+        return [self._packet_path(sender, to, outcomes.get(number)) for number, (sender, to) in enumerate(pairs)]
 
     def _packet_path(self, sender: str, to: str, outcome: Outcome | None) -> PacketPath:
         if outcome is None:
@@ -106,43 +106,42 @@ class RealPackets:
             return PacketPath((sender, to), True, OUTCOME_TEXTS["reply"])
         if outcome.kind == "failed":
             return PacketPath((sender,), False, outcome.reporter)
-        return PacketPath((sender, *self._named([outcome.reporter])), False, OUTCOME_TEXTS[outcome.kind])
+        return PacketPath((sender, *self._host_names([outcome.reporter])), False, OUTCOME_TEXTS[outcome.kind])
 
-    def trace(self, wanted: Sequence[tuple[str, str]]) -> list[PacketPath]:
-        """The whole paths from hosts to addresses, all found at the same time."""
-        before = self._count_ended()
-        traces = [_Trace(partial(self._echo, sender, address)) for sender, address in wanted]
+    def trace(self, targets: Sequence[tuple[str, str]]) -> list[PacketPath]:
+        """Run a traceroute for each pair of host and address, concurrently."""
+        before = self._count_expired()
+        traces = [_Trace(partial(self._echo, sender, address)) for sender, address in targets]
         for _ in range(TRIES):
             for trace in traces:
                 trace.send_next()
-            self._reactor.run(self.timeout / TRIES, lambda: all(trace.over for trace in traces))
-            if all(trace.over for trace in traces):
+            self._reactor.run(self.timeout / TRIES, lambda: all(trace.is_done for trace in traces))
+            if all(trace.is_done for trace in traces):
                 break
-        # Packets of these traces are meant to end by their hop limits. So up to as many as were sent do not count as
-        # loops.
-        meant = sum(trace.sent for trace in traces)
+        # Traceroute probes expire by design, so up to that many expired packets do not indicate a loop.
+        probes = sum(trace.sent for trace in traces)
         for name, host in self._hosts.items():
-            self._ended[name] = self._ended.get(name, 0) + min(meant, host.ended_by_hop_limit() - before[name])
-        return [self._traced(sender, trace) for (sender, _), trace in zip(wanted, traces, strict=True)]
+            self._expired[name] = self._expired.get(name, 0) + min(probes, host.hop_limit_drops() - before[name])
+        return [self._path_of(sender, trace) for (sender, _), trace in zip(targets, traces, strict=True)]
 
-    def _traced(self, sender: str, trace: _Trace) -> PacketPath:
-        # A host that cannot send a packet on may have answered for the previous hop, too.
-        names = tuple(dict.fromkeys([sender, *self._named(trace.passed)]))
+    def _path_of(self, sender: str, trace: _Trace) -> PacketPath:
+        # A host that cannot forward a packet may also have responded for the previous hop.
+        names = tuple(dict.fromkeys([sender, *self._host_names(trace.hops_seen)]))
         match trace.last:
-            case None if len(trace.passed) == MAX_HOPS:
+            case None if len(trace.hops_seen) == MAX_HOPS:
                 return PacketPath(names, False, "it reaches no end")
             case None:
-                return PacketPath(names, False, f"no answer from hop {len(trace.passed) + 1}")
+                return PacketPath(names, False, f"no answer from hop {len(trace.hops_seen) + 1}")
             case Outcome("failed", why):
                 return PacketPath(names, False, why)
             case Outcome(what):
                 return PacketPath(names, what == "reply", OUTCOME_TEXTS[what])
 
-    def _named(self, addresses: Sequence[str]) -> list[str]:
+    def _host_names(self, addresses: Sequence[str]) -> list[str]:
         names = {address: name for (name, _), address in self.addresses.items()}
         return [names.get(address, address) for address in addresses]
 
-    def hosts_with_loops(self) -> list[str]:
-        """The hosts at which packets have ended by their hop limits since the last call."""
-        before, self._ended = self._ended, self._count_ended()
-        return [name for name, count in self._ended.items() if count > before.get(name, count)]
+    def take_hosts_with_loops(self) -> list[str]:
+        """The hosts at which a hop limit has expired since the last call."""
+        before, self._expired = self._expired, self._count_expired()
+        return [name for name, count in self._expired.items() if count > before.get(name, count)]

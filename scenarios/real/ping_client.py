@@ -1,7 +1,6 @@
-"""Sends single packets from the hosts of the real world, and reports what happened to each.
+"""Sends ICMPv6 echo requests from a host of the real testbed, and reports each outcome to a callback.
 
-One `pinger` process per host does this, so that an echo needs no process of its own. Nothing here waits: the caller
-passes a function that is called with the outcome.
+One long-running `pinger.py` process per host sends them, which saves a process per ping. Nothing here blocks.
 """
 
 from __future__ import annotations
@@ -19,17 +18,17 @@ from scenarios.real.reactor import Reactor
 
 DEFAULT_HOP_LIMIT = 64
 ECHO_EXPIRY = 60.0
-"""Seconds after which an echo is forgotten."""
+"""Seconds after which an unanswered echo request is forgotten."""
 MAX_SENT = 20_000
-"""Echoes of one host that are waited for. If there are more, the oldest are forgotten."""
+"""The limit on one host's outstanding echo requests. Above it, the oldest are forgotten."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
     kind: str
-    """`reply`, `exceeded`, `unreachable`, or `failed` if it could not be sent."""
+    """`reply`, `exceeded` (hop limit), `unreachable`, or `failed` if the request could not be sent."""
     reporter: str
-    """The address that reported this, or why the echo could not be sent."""
+    """The source address of the ICMP message, or for `failed` the error."""
 
 
 OnOutcome = Callable[[Outcome], None]
@@ -37,39 +36,41 @@ OnOutcome = Callable[[Outcome], None]
 
 class Pinger:
     def __init__(self, reactor: Reactor, host: Host, port: int | None) -> None:
-        """If `port` is given, connections are accepted there."""
-        program = [sys.executable, "-I", "-S", pinger.__file__]
+        """If `port` is given, the process also accepts TCP connections there, as a target for exit probes."""
+        argv = [sys.executable, "-I", "-S", pinger.__file__]
         self._reactor = reactor
-        self._process: subprocess.Popen[bytes] = host.converse([*program, *([str(port)] if port else [])])
+        self._process: subprocess.Popen[bytes] = host.converse([*argv, *([str(port)] if port else [])])
         assert self._process.stdout is not None
-        self._out = self._process.stdout.fileno()
-        os.set_blocking(self._out, False)
+        self._stdout = self._process.stdout.fileno()
+        os.set_blocking(self._stdout, False)
         self._partial_line = b""
-        self._number = 0
-        self._sent: dict[int, tuple[float, OnOutcome]] = {}
-        reactor.watch(self._out, self._read)
+        self._last_id = 0
+        self._outstanding: dict[int, tuple[float, OnOutcome]] = {}
+        reactor.watch(self._stdout, self._read)
 
-    def send(self, address: str, hops: int, ended: OnOutcome) -> None:
-        self._number += 1
+    def send(self, address: str, hops: int, on_outcome: OnOutcome) -> None:
+        self._last_id += 1
         now = time.monotonic()
-        while self._sent and (len(self._sent) > MAX_SENT or next(iter(self._sent.values()))[0] < now - ECHO_EXPIRY):
-            del self._sent[next(iter(self._sent))]
-        self._sent[self._number] = (now, ended)
+        while self._outstanding and (
+            len(self._outstanding) > MAX_SENT or next(iter(self._outstanding.values()))[0] < now - ECHO_EXPIRY
+        ):
+            del self._outstanding[next(iter(self._outstanding))]
+        self._outstanding[self._last_id] = (now, on_outcome)
         assert self._process.stdin is not None
-        self._process.stdin.write(f"{self._number} {address} {hops}\n".encode())
+        self._process.stdin.write(f"{self._last_id} {address} {hops}\n".encode())
         self._process.stdin.flush()
 
     def _read(self) -> None:
         try:
-            data = os.read(self._out, 1 << 16)
+            data = os.read(self._stdout, 1 << 16)
         except BlockingIOError:
             return
         if not data:
-            self._reactor.forget(self._out)
+            self._reactor.forget(self._stdout)
             return
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
             number, kind, reporter = line.decode().split()
-            if int(number) in self._sent:
-                _, ended = self._sent.pop(int(number))
-                ended(Outcome(kind, reporter))
+            if int(number) in self._outstanding:
+                _, on_outcome = self._outstanding.pop(int(number))
+                on_outcome(Outcome(kind, reporter))

@@ -1,9 +1,8 @@
-"""Sends single packets from one host, and reports what happened to each: `pinger.py [PORT]`, controlled through pipes.
+"""Sends ICMPv6 echo requests from one host, and reports each outcome. Usage: `pinger.py [PORT]`.
 
-A line `NUMBER ADDRESS HOPS` on standard input sends an ICMPv6 echo with this hop limit. When the outcome is known, a
-line on standard output has the number, then `reply`, `exceeded`, `unreachable` or `failed`, and the address that
-reported it. If PORT is given, the program also accepts TCP connections there, and closes them. It needs only the
-standard library.
+A line `NUMBER ADDRESS HOPS` on stdin sends a request with this hop limit. The outcome is a line on stdout: the number,
+then `reply`, `exceeded`, `unreachable` or `failed`, then the responding address or the error. With PORT, the process
+also accepts and closes TCP connections there, for exit probes. It needs only the standard library.
 """
 
 from __future__ import annotations
@@ -18,10 +17,10 @@ from ipaddress import IPv6Address
 REQUEST, REPLY = 128, 129
 UNREACHABLE, EXCEEDED = 1, 3
 WORDS = {REPLY: "reply", UNREACHABLE: "unreachable", EXCEEDED: "exceeded"}
-_HEAD = struct.Struct("!BBHHHQ")
-"""Type, code, checksum, identifier, sequence number, and the number that was given."""
+_HEADER = struct.Struct("!BBHHHQ")
+"""Type, code, checksum, identifier, sequence number, and the caller's NUMBER as the start of the payload."""
 _PADDING = bytes(40)
-_ERROR_HEAD, _IPV6_HEAD = 8, 40
+_ERROR_HEADER_BYTES, _IPV6_HEADER_BYTES = 8, 40
 
 
 def open_socket() -> socket.socket:
@@ -34,18 +33,18 @@ def open_socket() -> socket.socket:
 
 def echo(identifier: int, number: int) -> bytes:
     """An echo request. The kernel computes the checksum."""
-    return _HEAD.pack(REQUEST, 0, 0, identifier, number & 0xFFFF, number) + _PADDING
+    return _HEADER.pack(REQUEST, 0, 0, identifier, number & 0xFFFF, number) + _PADDING
 
 
 def read(message: bytes, identifier: int) -> tuple[int, str] | None:
-    """The number of the echo that a message is about, and what happened to that echo. None if the message is not about
-    an echo of this process."""
-    if len(message) < _ERROR_HEAD or message[0] not in WORDS:
+    """Parse an ICMPv6 message into the request's NUMBER and its outcome. None if it concerns no request of this
+    process."""
+    if len(message) < _ERROR_HEADER_BYTES or message[0] not in WORDS:
         return None
-    inner = message if message[0] == REPLY else message[_ERROR_HEAD + _IPV6_HEAD :]
-    if len(inner) < _HEAD.size:
+    inner = message if message[0] == REPLY else message[_ERROR_HEADER_BYTES + _IPV6_HEADER_BYTES :]
+    if len(inner) < _HEADER.size:
         return None
-    kind, _, _, found, _, number = _HEAD.unpack_from(inner)
+    kind, _, _, found, _, number = _HEADER.unpack_from(inner)
     if found != identifier or kind != (REPLY if message[0] == REPLY else REQUEST):
         return None
     return number, WORDS[message[0]]
@@ -71,7 +70,7 @@ def _receive(icmp: socket.socket, identifier: int) -> None:
         except BlockingIOError:
             return
         except OSError:
-            # This error is about an earlier packet, which is also reported by a message.
+            # A pending socket error from an earlier packet. Its ICMP message arrives separately.
             continue
         found = read(message, identifier)
         if found is not None:

@@ -1,4 +1,5 @@
-"""Programs that run in a host. Each is the child of an `nsenter`, which has to be continued and reaped with it."""
+"""Signals and reaps processes in a host's namespaces. Each is the child of an `nsenter`, which stops itself when its
+child is stopped, and so needs its own SIGCONT."""
 
 from __future__ import annotations
 
@@ -12,19 +13,18 @@ from pathlib import Path
 
 
 class Process:
-    """A program that runs in a host. It ends with its world at the latest."""
+    """A process in a host. It exits with the host's namespaces at the latest."""
 
     def __init__(self, entered: subprocess.Popen[bytes], argv: Sequence[str], log: Path) -> None:
         self.argv = tuple(argv)
         self.log = log
         """The file with its output. It can be read from outside the host, for as long as the host exists."""
-        self._entered = entered
+        self._nsenter = entered
         self._stalled = False
         self._guard: subprocess.Popen[bytes] | None = None
-        # If the program ended at once, only the process is left that entered the namespace for it, and that has ended
-        # too.
+        # If the command has already exited, fall back to the PID of `nsenter`, which has exited too.
         self.pid = child_of(entered) or entered.pid
-        """The process id on the machine. `inside_pid` is the one in the host."""
+        """The PID on the machine. `inside_pid` is the one in the host's PID namespace."""
 
     @property
     def inside_pid(self) -> int:
@@ -34,55 +34,54 @@ class Process:
     @property
     def running(self) -> bool:
         if not self._stalled:
-            _wake(self._entered)
-        return self._entered.poll() is None
+            _continue_if_stopped(self._nsenter)  # A stopped `nsenter` would hide the exit of its child.
+        return self._nsenter.poll() is None
 
     def kill9(self) -> None:
-        """Kill the program, as a power cut would. Returns when it is gone."""
+        """Send SIGKILL, and wait until the process is gone."""
         self._signal(signal.SIGKILL)
-        self._unguard()
-        wait_for_all([self._entered])
+        self._release_guard()
+        wait_for_all([self._nsenter])
 
     def terminate(self) -> None:
-        """Ask the program to end. Returns at once."""
+        """Send SIGTERM, without waiting."""
         self._signal(signal.SIGTERM)
 
     def interrupt(self) -> None:
-        """Interrupt the program like Ctrl-C. Returns at once."""
+        """Send SIGINT, without waiting."""
         self._signal(signal.SIGINT)
 
     def stall(self) -> None:
-        """Stop the program until `resume`."""
-        if self._guard is None and self._entered.poll() is None:
+        """Stop the process with SIGSTOP until `resume`."""
+        if self._guard is None and self._nsenter.poll() is None:
             self._stalled = True
-            # If the creator is killed, this guard continues the process that waits for the program, so that it reaps
-            # the program.
-            argv = ["sh", "-c", f"cat; kill -CONT {self._entered.pid}"]
+            # If this Python process is killed, the guard continues `nsenter`, so that the child is reaped.
+            argv = ["sh", "-c", f"cat; kill -CONT {self._nsenter.pid}"]
             self._guard = subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True)
             self._signal(signal.SIGSTOP)
 
     def resume(self) -> None:
         if self._stalled:
             self._signal(signal.SIGCONT)
-            self._unguard()
+            self._release_guard()
 
-    def _unguard(self) -> None:
+    def _release_guard(self) -> None:
         self._stalled = False
         if self._guard is not None:
             self._guard.communicate()
             self._guard = None
-        _wake(self._entered)
+        _continue_if_stopped(self._nsenter)
 
     def wait(self, timeout: float) -> int:
         """The exit status, negative for a signal. Raises `subprocess.TimeoutExpired` after `timeout` seconds."""
-        return self._entered.wait(timeout)
+        return self._nsenter.wait(timeout)
 
     def _signal(self, number: signal.Signals) -> None:
-        if self._entered.poll() is None:
+        if self._nsenter.poll() is None:
             try:
                 os.kill(self.pid, number)
             except ProcessLookupError:
-                wait_for_all([self._entered])
+                wait_for_all([self._nsenter])
 
 
 def read_proc(path: str) -> str:
@@ -98,7 +97,7 @@ def children(pid: int) -> list[int]:
 
 
 def child_of(process: subprocess.Popen[bytes]) -> int | None:
-    """The pid of the program that `nsenter` or `unshare` has forked into its namespaces. None if it has ended."""
+    """Wait for the PID of the child that `nsenter` or `unshare` forks. None if the parent has exited."""
     while process.poll() is None:
         if forked := children(process.pid):
             return forked[0]
@@ -106,19 +105,19 @@ def child_of(process: subprocess.Popen[bytes]) -> int | None:
     return None
 
 
-def _wake(entered: subprocess.Popen[bytes]) -> None:
-    """Continue `nsenter`. It stops itself when its child is stopped, and reaps nothing while it is stopped."""
+def _continue_if_stopped(entered: subprocess.Popen[bytes]) -> None:
+    """Send SIGCONT to `nsenter` if it has stopped itself, because it reaps nothing while it is stopped."""
     if entered.poll() is None and read_proc(f"/proc/{entered.pid}/stat").rpartition(") ")[2].startswith("T"):
         with suppress(ProcessLookupError):
             os.kill(entered.pid, signal.SIGCONT)
 
 
 def wait_for_all(processes: Sequence[subprocess.Popen[bytes]]) -> None:
-    """Wait until all of these processes have ended. A namespace ends only when all its processes have been reaped."""
-    left = list(processes)
-    while left:
-        for process in left:
-            _wake(process)
+    """Wait until all these processes have exited. A PID namespace lasts until all its processes are reaped."""
+    remaining = list(processes)
+    while remaining:
+        for process in remaining:
+            _continue_if_stopped(process)
         with suppress(subprocess.TimeoutExpired):
-            left[0].wait(0.05)
-        left = [process for process in left if process.poll() is None]
+            remaining[0].wait(0.05)
+        remaining = [process for process in remaining if process.poll() is None]

@@ -1,4 +1,4 @@
-"""Waits for sockets, pipes and timers at the same time, on one thread. The real world lets time pass in this way."""
+"""Implements the single-threaded event loop of the real testbed, for ZeroMQ sockets, pipes and timers."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class Reactor:
         self._order = count()
 
     def watch(self, source: Source, read: Callable[[], None]) -> None:
-        """Call `read` whenever there is something to read, and when the source has ended."""
+        """Call `read` whenever the source is readable or at EOF."""
         self._readers[source] = read
         self._poller.register(source, zmq.POLLIN)
 
@@ -32,12 +32,12 @@ class Reactor:
         if self._readers.pop(source, None) is not None:
             self._poller.unregister(source)
 
-    def call(self, seconds: float, what: Callable[[], None]) -> None:
-        """Call a function once, after so many seconds."""
-        heapq.heappush(self._timers, (time.monotonic() + seconds, next(self._order), what))
+    def call(self, seconds: float, callback: Callable[[], None]) -> None:
+        """Call a function once, after this delay."""
+        heapq.heappush(self._timers, (time.monotonic() + seconds, next(self._order), callback))
 
     def run(self, seconds: float, until: Callable[[], bool] = lambda: False) -> bool:
-        """Let so much time pass, or less if `until()` becomes true. Returns whether it is."""
+        """Run the loop for this long, or until `until()` is true. Returns the last value of `until()`."""
         end = time.monotonic() + seconds
         while not until():
             now = time.monotonic()

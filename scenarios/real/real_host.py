@@ -1,4 +1,5 @@
-"""A host of the real world: its namespace, its daemon as a process that can be killed, and its disk."""
+"""Configures one host of the real testbed, starts and stops its daemon, and injects host faults: kill, pause, power
+loss, address change, full disk, corrupt state and clock skew."""
 
 from __future__ import annotations
 
@@ -26,14 +27,15 @@ CLOCK = f"{HOME}/clock"
 FAKE_CLOCK = f"{HOME}/fake_clock"
 STATE = f"{HOME}/state"
 DISK_SIZE = "8m"
-"""The size of a disk that may become full."""
+"""The size of the tmpfs for the state directory, if the script fills the disk."""
 PROBE_TARGETS = IPv6Network("fd78::/64")
-"""The network with the targets of exit probes."""
+"""The subnet for the targets of exit probes, by which a daemon tests its uplink before it advertises routes."""
 PROBE_PORT = 443
 
 
 class RealHost:
     def __init__(self, world: World, reactor: Reactor, name: str, group: Group, patience: float) -> None:
+        """`patience` multiplies the timeouts of requests to the daemon."""
         self.name = name
         self.group = group
         self._world = world
@@ -43,27 +45,26 @@ class RealHost:
         self.daemon: Process | None = None
         self.paused = False
         self._off = False
-        self._ending = False
+        self._stopping = False
         self._restart_pending = False
-        self._moves = 0
+        self._address_changes = 0
         self._roams = False
         self._clock_ahead = 0.0
         self._environment: dict[str, str] = {}
         self._settings: Mapping[str, object] = {}
         self._configured_name = name
         self.peak_memory = 0.0
-        """MiB, of all daemons that this host has had."""
+        """The peak RSS in MiB, over all daemons that this host has run."""
         socket = self.host.folder.parent / "smegmesh" / "control.sock"
-        self.polling = ControlClient(reactor, socket, 5.0 * patience)
+        self.poll_client = ControlClient(reactor, socket, 5.0 * patience)
         self.commands = ControlClient(reactor, socket, 60.0 * patience)
         self.pinger: Pinger | None = None
 
-    def prepare(self, settings: Mapping[str, object], fake_clock: bool, may_fill: bool, roams: bool = False) -> None:
-        """Write the configuration, and set up the host for the script's faults. `roams`: whether the daemon has to find
-        its addresses itself."""
+    def prepare(self, settings: Mapping[str, object], *, fake_clock: bool, may_fill: bool, roams: bool = False) -> None:
+        """Write the configuration, and prepare the host for the script's faults. With `roams`, the daemon gets no fixed
+        endpoint, and has to discover its addresses."""
         self._roams = roams
-        # Otherwise the host would answer only some of the packets that end here. Not every kernel has the second
-        # setting.
+        # Disable ICMP rate limits, which would hide traceroute hops. Not every kernel has the second sysctl.
         self.host.run(["sysctl", "-qw", "net.ipv6.icmp.ratelimit=0"])
         self.host.run(["sysctl", "-qew", "net.ipv4.icmp_msgs_burst=10000"], check=False)
         if self.group.families == "ipv4":
@@ -104,58 +105,58 @@ class RealHost:
         if group.advertises:
             keys["advertise"] = [str(prefix) for prefix in group.advertises if prefix != DEFAULT]
             keys["advertiseDefaults"] = DEFAULT in group.advertises
-            keys["exitProbe"] = f"[{self._probed()}]:{PROBE_PORT}"
+            keys["exitProbe"] = f"[{self._probe_address()}]:{PROBE_PORT}"
         return keys
 
     def _endpoints(self) -> list[str]:
         return [str(self.host.address(family)) for family in (4, 6) if self.group.families in ("both", f"ipv{family}")]
 
-    def _probed(self) -> str:
+    def _probe_address(self) -> str:
         return str(PROBE_TARGETS[self.host.number])
 
     @property
     def up(self) -> bool:
-        return self.daemon is not None and self.daemon.running and not self._ending
+        return self.daemon is not None and self.daemon.running and not self._stopping
 
     @property
-    def died(self) -> bool:
-        """Whether the daemon has ended by itself."""
-        return self.daemon is not None and not self.daemon.running and not self._ending
+    def has_crashed(self) -> bool:
+        """Whether the daemon has exited without being asked to."""
+        return self.daemon is not None and not self.daemon.running and not self._stopping
 
-    def begin(self) -> None:
-        """Start the daemon, unless it is up. If it is just ending, it is started after that."""
+    def start_daemon(self) -> None:
+        """Start the daemon unless it is up. If it is shutting down, it is started after its exit."""
         if self.up:
             return
-        if self._ending and self.daemon is not None and self.daemon.running:
+        if self._stopping and self.daemon is not None and self.daemon.running:
             self._restart_pending = True
-            self._reactor.call(RESTART_POLL, self._retry_begin)
+            self._reactor.call(RESTART_POLL, self._retry_start)
             return
-        self._ending = self._restart_pending = self.paused = False
+        self._stopping = self._restart_pending = self.paused = False
         if self._off:
             self._off = False
-            self._plug("up")
+            self._set_link_state("up")
         argv = ["smeg-node", "--config", "node.yaml"]
         self.daemon = self.host.start(argv, env=self._environment)
 
-    def _retry_begin(self) -> None:
+    def _retry_start(self) -> None:
         if self._restart_pending:
-            self.begin()
+            self.start_daemon()
 
-    def end(self) -> None:
-        """End the daemon as a service manager does."""
+    def stop_daemon(self) -> None:
+        """Stop the daemon gracefully, with SIGINT."""
         if self.up and self.daemon is not None:
-            self._ending = True
+            self._stopping = True
             self.daemon.interrupt()
 
     def kill_daemon(self) -> None:
-        self._ending = self._restart_pending = self.paused = False
+        self._stopping = self._restart_pending = self.paused = False
         if self.daemon is not None:
             self.daemon.kill9()
         self.daemon = None
 
     def lose_power(self) -> None:
-        """The host is silent at once, and keeps only its disk."""
-        self._plug("down")
+        """Take the link down first, so that no reset is sent. Only the disk survives."""
+        self._set_link_state("down")
         self._off = True
         self.kill_daemon()
         for interface in self.interfaces():
@@ -182,21 +183,21 @@ class RealHost:
         return ""
 
     @property
-    def edge(self) -> Host:
+    def uplink_host(self) -> Host:
         """The host that is linked to the switch: this one, or the router of its NAT."""
         return self.nat.router if self.nat is not None else self.host
 
-    def _plug(self, state: str) -> None:
+    def _set_link_state(self, state: str) -> None:
         self._world.run(["ip", "link", "set", self.host.link, state]).check_returncode()
 
-    def move(self) -> None:
-        """Give the host another address in the underlay, as if it had been carried elsewhere."""
+    def change_address(self) -> None:
+        """Give the host or its NAT another underlay address."""
         if self.nat is not None:
             self.nat.move()
             return
-        before, self._moves = self._moves, self._moves + 1
+        before, self._address_changes = self._address_changes, self._address_changes + 1
         for family in (4, 6):
-            old, new = (self.host.address(family) + 256 * moves for moves in (before, self._moves))
+            old, new = (self.host.address(family) + 256 * moves for moves in (before, self._address_changes))
             if str(old) in self.host.run(["ip", f"-{family}", "address", "show", "dev", "eth0"]).stdout:
                 length = 16 if family == 4 else 64
                 self.host.run(["ip", "address", "del", f"{old}/{length}", "dev", "eth0"])
@@ -212,15 +213,15 @@ class RealHost:
         fields = line.partition(":")[2].split()
         return int(fields[9]), int(fields[8])
 
-    def ended_by_hop_limit(self) -> int:
-        """How many packets ended here because of their hop limits, or because their headers had another error."""
+    def hop_limit_drops(self) -> int:
+        """The number of packets dropped here for an expired hop limit, or for another header error."""
         lines = (line.split() for line in self.host.counters("snmp6").splitlines())
         return next((int(count) for name, count in lines if name == "Ip6InHdrErrors"), 0)
 
     def set_probe_target(self, exists: bool) -> None:
         """Make the exit probe of this host succeed or fail."""
         verb = "replace" if exists else "del"
-        self.host.run(["ip", "-6", "address", verb, f"{self._probed()}/128", "dev", "lo"], check=False)
+        self.host.run(["ip", "-6", "address", verb, f"{self._probe_address()}/128", "dev", "lo"], check=False)
 
     def fill_disk(self) -> None:
         script = f"dd if=/dev/zero of={STATE}/filler bs=64k; dd if=/dev/zero bs=512 >>{STATE}/filler; true"
@@ -234,20 +235,21 @@ class RealHost:
         for path in (self.host.folder / "state").glob("state.db*"):
             path.write_bytes(b"\xa5" * max(4096, path.stat().st_size))
 
-    def become(self, other: RealHost) -> None:
-        """Become a copy of another host, but keep the address. Raises `LocalError` while the daemon is up."""
+    def clone_from(self, other: RealHost) -> None:
+        """Clone another host's state and configuration, but keep the address. Raises `LocalError` if the daemon is
+        up."""
         if self.daemon is not None and self.daemon.running:
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
         self.kill_daemon()
         state = self.host.folder / "state"
         # The folder itself stays, because it may be a mount point.
         self.host.run(["find", STATE, "-mindepth", "1", "-delete"], check=False)
-        # The copy has to show the state at a single moment, so the other daemon is stopped meanwhile.
-        pauses = other.up and not other.paused
-        if pauses:
+        # Pause the other daemon to get a consistent snapshot.
+        needs_pause = other.up and not other.paused
+        if needs_pause:
             other.pause()
         shutil.copytree(other.host.folder / "state", state, dirs_exist_ok=True)
-        if pauses:
+        if needs_pause:
             other.resume()
         self._configured_name, self._settings = other._configured_name, other._settings
         self._configure(other.group)

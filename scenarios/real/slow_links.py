@@ -1,9 +1,8 @@
-"""Makes links slow if the kernel has no netem: `slow_links.py PORT:FAR...`, controlled through standard input.
+"""Delays and reorders Ethernet frames in user space if the kernel has no netem. Usage: `slow_links.py PORT:FAR...`.
 
-Each port leads to a host, and its far end leads to the switch. This program passes frames on between the two. After a
-line `PORT DELAY STRAGGLE`, all frames of a link take `DELAY` seconds in each direction. A share `REORDER_DELAY` of the
-frames to the host takes up to `LATE_SECONDS` more, so that others overtake them. The program needs only the standard
-library.
+Each PORT is an interface towards a host, and FAR one towards the switch. This process forwards frames between the two.
+After a line `PORT DELAY REORDERED` on stdin, each frame of that link takes DELAY seconds in both directions. The
+fraction REORDERED of the frames to the host takes up to `LATE_SECONDS` more. It needs only the standard library.
 """
 
 from __future__ import annotations
@@ -20,13 +19,13 @@ from itertools import count
 
 LATE_SECONDS = 0.04
 MAX_FRAMES = 50_000
-"""Frames that are in flight. Further frames are lost."""
+"""The limit on queued frames. Further frames are dropped."""
 BATCH = 64
 MAX_FRAME_BYTES = 1 << 17
-"""Bytes of a frame that the kernel has not cut into segments yet."""
-_ALL = 0x0003
-_SOL_PACKET, _VNET_HDR = 263, 15
-_OUTGOING = 4
+"""Large enough for a GSO frame, which the kernel has not segmented yet."""
+_ETH_P_ALL = 0x0003
+_SOL_PACKET, _PACKET_VNET_HDR = 263, 15
+_PACKET_OUTGOING = 4
 
 
 @dataclass(slots=True)
@@ -35,19 +34,18 @@ class LinkDelay:
     reordered: float = 0.0
 
     def towards_host(self) -> float:
-        """The seconds that one frame takes."""
+        """Sample the delay of one frame, in seconds."""
         return self.delay + (random.uniform(0, LATE_SECONDS) if random.random() < self.reordered else 0.0)
 
 
 def open_port(name: str) -> socket.socket:
-    one = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ALL))
-    # Each frame comes with a header that says what the kernel still has to do: compute checksums, and cut it into
-    # segments.
-    one.setsockopt(_SOL_PACKET, _VNET_HDR, 1)
-    one.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
-    one.bind((name, 0))
-    one.setblocking(False)
-    return one
+    sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL))
+    # The virtio-net header preserves the offload state of each frame: pending checksums and segmentation.
+    sock.setsockopt(_SOL_PACKET, _PACKET_VNET_HDR, 1)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
+    sock.bind((name, 0))
+    sock.setblocking(False)
+    return sock
 
 
 def send(out: socket.socket, frame: bytes) -> None:
@@ -58,12 +56,12 @@ def send(out: socket.socket, frame: bytes) -> None:
         return
 
 
-def receive(one: socket.socket) -> list[bytes]:
+def receive(sock: socket.socket) -> list[bytes]:
     frames: list[bytes] = []
     try:
         for _ in range(BATCH):
-            frame, (_, _, kind, *_) = one.recvfrom(MAX_FRAME_BYTES)
-            if kind != _OUTGOING:
+            frame, (_, _, kind, *_) = sock.recvfrom(MAX_FRAME_BYTES)
+            if kind != _PACKET_OUTGOING:
                 frames.append(frame)
     except OSError:
         # There are no more frames, or the link went down.
@@ -98,9 +96,9 @@ def main() -> None:
             out, link, to_host = directions[ready]
             now = time.monotonic()
             for frame in receive(ready):
-                takes = link.towards_host() if to_host else link.delay
+                latency = link.towards_host() if to_host else link.delay
                 if len(in_flight) < MAX_FRAMES:
-                    heapq.heappush(in_flight, (now + takes, next(order), out, frame))
+                    heapq.heappush(in_flight, (now + latency, next(order), out, frame))
         while in_flight and in_flight[0][0] <= time.monotonic():
             _, _, out, frame = heapq.heappop(in_flight)
             send(out, frame)

@@ -1,6 +1,6 @@
-"""The real world as a stage: daemons with real WireGuard in network namespaces, which are really killed and cut off.
+"""Implements `Testbed` with real daemons and real WireGuard in network namespaces.
 
-Everything is in one `World`, so nothing is left of it, however the run ends.
+All hosts are inside one `World`, a set of namespaces that the kernel cleans up however the run ends.
 """
 
 from __future__ import annotations
@@ -43,33 +43,32 @@ own."""
 TIMEOUT = 60.0
 """Seconds that each step of the set-up may take."""
 IDLE_TIME = 3.0
-"""Seconds for which everything has to be idle. Twice as long with several meshes, or if a host advertises a
-network."""
+"""Seconds for which all views must stay converged before the timeline starts. Doubled if routes have to converge too:
+with several meshes, or if a host advertises a prefix."""
 LOOP_PROBE_INTERVAL = 0.5
-"""Seconds between two packets of a pair that are sent to find loops."""
+"""Seconds between the pings that look for routing loops, for each pair of hosts."""
 MAX_LOOP_PROBES = 200
-"""Pairs between which such packets are sent."""
+"""The limit on such pairs."""
 LOG_LINES = 3
-"""Lines from the log of a daemon that ended."""
+"""The number of log lines in the error about a crashed daemon."""
 _log = logging.getLogger(__name__)
 
 
 class RealTestbed:
     def __init__(
-        self, script: Script, nodes: int, patience: float, abilities: KernelFeatures, logs: Path | None = None
+        self, script: Script, nodes: int, patience: float, features: KernelFeatures, logs: Path | None = None
     ) -> None:
-        """`patience` stretches the time limits of the stage itself. The logs of the daemons are written to the folder
-        `logs`."""
+        """`patience` multiplies the testbed's timeouts. `close` saves the daemons' logs in the folder `logs`."""
         self._logs = logs
         self._script = script
         self._groups: dict[str, Group] = dict(script.names(nodes))
         self._nodes = nodes
         self._patience = patience
-        self._abilities = abilities
+        self._features = features
         self._reactor = Reactor()
         self._world: World | None = None
         self._idle_at = float("inf")
-        self.limits = limits(script, abilities)
+        self.limits = limits(script, features)
         self.hosts: dict[str, RealHost] = {}
         self.views: dict[str, ViewPoller] = {}
         slowest = max((group.latency for group in self._groups.values()), default=0.0)
@@ -86,13 +85,13 @@ class RealTestbed:
         self._observer = observer
         self._commands = MeshCommands(self._script, self._nodes, self.request, observer)
         self._world = World()
-        self._make_hosts(self._world, observer)
-        edges = dict.fromkeys(host.edge for host in self.hosts.values())
-        underlay = Underlay(self._world, edges, self._abilities.netem, needs_slow_links(self._script))
+        self._create_hosts(self._world, observer)
+        uplink_hosts = dict.fromkeys(host.uplink_host for host in self.hosts.values())
+        underlay = Underlay(self._world, uplink_hosts, self._features.netem, needs_slow_links(self._script))
         self._actions = RealActions(self.hosts, self.views, underlay)
         MeshBuilder(self._script, self.hosts, self.views, self._wait).build(self._nodes)
         for host in self.hosts.values():
-            link = underlay.links.by_name[host.edge.link]
+            link = underlay.links.by_name[host.uplink_host.link]
             link.delays["own"], link.losses["own"] = host.group.latency, host.group.loss
             link.without_udp = not host.group.udp
         underlay.apply()
@@ -107,8 +106,8 @@ class RealTestbed:
             self._loop_probes.begin("all", pairs[:: len(pairs) // MAX_LOOP_PROBES + 1], LOOP_PROBE_INTERVAL)
         self._idle_at = time.monotonic()
 
-    def _make_hosts(self, world: World, observer: Observer) -> None:
-        settings: dict[str, object] = {**self._script.settings, "backend": self._abilities.backend}
+    def _create_hosts(self, world: World, observer: Observer) -> None:
+        settings: dict[str, object] = {**self._script.settings, "backend": self._features.backend}
         if any(DEFAULT in group.advertises for group in self._script.hosts):
             settings["acceptDefaults"] = True
         uses, roams = self._script.uses, moves_peers(self._script)
@@ -121,8 +120,9 @@ class RealTestbed:
             elif group.nat:
                 host.nat = Nat(world, host.host, f"nat{number}", number, group.ports == "kept")
             bridge = {"advertiseRoutes": True} if group.name in self._script.bridges else {}
-            host.prepare({**settings, **bridge}, uses(a.Clock), uses(a.DiskFull), roams and group.role == "peer")
-            self.views[name] = ViewPoller(self._reactor, host, observer, self._patience, uses(e.Bounded))
+            moves = roams and group.role == "peer"
+            host.prepare({**settings, **bridge}, fake_clock=uses(a.Clock), may_fill=uses(a.DiskFull), roams=moves)
+            self.views[name] = ViewPoller(self._reactor, host, observer, self._patience, queues=uses(e.Bounded))
 
     def _wait_until_idle(self) -> None:
         routed = len(self._script.meshes) > 1 or self._script.has_exits
@@ -136,13 +136,13 @@ class RealTestbed:
                     raise LocalError("never-at-rest", what, "see whether its meshes can work")
 
     def _why_not_idle(self) -> str:
-        """Describes something that is not yet as it should be before the timeline begins. Empty if everything is."""
+        """Describe a view that has not converged yet. Empty if all have."""
         off = {name for name, group in self._groups.items() if group.begins is Begins.OFF}
         for mesh in self._script.meshes:
             members = set(self._script.first_members(mesh, self._nodes))
             digests = set()
             for name in members - off:
-                view = self.seen(name, mesh)
+                view = self.daemon_view(name, mesh)
                 if view is None or view.leader is None:
                     return f"{name} is not in {mesh}"
                 if set(self.members(name, mesh)) != members or view.silent != off & members:
@@ -162,16 +162,16 @@ class RealTestbed:
                 raise LocalError("never-formed", f"not within {limit:g} s: {what}", "try again with more --patience")
 
     def run(self, seconds: float) -> None:
-        """Let time pass. Raises `LocalError` if a daemon ends by itself."""
+        """Advance time. Raises `LocalError` if a daemon crashes."""
         self._reactor.run(seconds)
         self._check_daemons()
         if self.now >= 0:
-            for host in self.packets.hosts_with_loops():
+            for host in self.packets.take_hosts_with_loops():
                 self._observer.report_loop((host, "somewhere", host))
 
     def _check_daemons(self) -> None:
         for host in self.hosts.values():
-            if host.died:
+            if host.has_crashed:
                 last = " ".join(host.log().strip().splitlines()[-LOG_LINES:])
                 raise LocalError("daemon-ended", f"the daemon of {host.name} ended by itself: {last}", "see its log")
 
@@ -182,16 +182,16 @@ class RealTestbed:
             self._actions.do(act)
 
     def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
-        def answered(answer: Reply) -> None:
-            if isinstance(answer, Problem):
-                self._observer.noticed(host, f"{command}: {answer.code}")
+        def on_reply(reply: Reply) -> None:
+            if isinstance(reply, Problem):
+                self._observer.report_problem(host, f"{command}: {reply.code}")
             if on_result is not None:
-                on_result(None if isinstance(answer, Problem) else answer)
+                on_result(None if isinstance(reply, Problem) else reply)
 
-        self.hosts[host].commands.ask(answered, command, **arguments)
+        self.hosts[host].commands.ask(on_reply, command, **arguments)
 
     def close(self) -> None:
-        """End the world, even if the logs cannot be written."""
+        """Destroy the namespaces, even if the logs cannot be saved."""
         try:
             self._save_logs()
         except OSError as error:
@@ -207,8 +207,8 @@ class RealTestbed:
             for name, host in self.hosts.items():
                 (self._logs / f"{name}.log").write_text(host.log())
 
-    def seen(self, host: str, mesh: str) -> DaemonView | None:
-        return self.views[host].seen(mesh) if self.hosts[host].up else None
+    def daemon_view(self, host: str, mesh: str) -> DaemonView | None:
+        return self.views[host].daemon_view(mesh) if self.hosts[host].up else None
 
     def members(self, host: str, mesh: str) -> Mapping[str, str]:
         view = self.views[host].by_mesh.get(mesh)
@@ -227,7 +227,7 @@ class RealTestbed:
             for name, row in (views.by_mesh[mesh].rows.items() if mesh in views.by_mesh else ())
             if row["role"] == "peer"
         }
-        # In the alphabet of ids, letters come before digits.
+        # Node ids are in base32, where letters sort before digits.
         return tuple(sorted(ids, key=lambda name: [(character.isdigit(), character) for character in ids[name]]))
 
     def relay(self, client: str) -> str | None:

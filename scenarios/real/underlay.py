@@ -1,10 +1,8 @@
-"""Causes the faults of links in the real world, with rules at the switch that drop packets, and with queues that delay
-them.
+"""Injects link faults at the switch of the real testbed, with nftables (bridge family) and netem.
 
-The rules are those of nftables for bridges. Whenever something changes, all of them are written again, so that they
-always agree with `Links`. The kernel's netem delays and duplicates messages, and lets some overtake others. If there is
-no netem, `slow_links` and the `dup` of nftables do this. Links have the names that the switch gives them. Times are in
-seconds.
+nftables drops packets. Its ruleset is replaced as a whole after each change, so that it always matches `Links`. netem
+delays, duplicates and reorders. Without netem, `slow_links.py` and nftables' `dup` do that. A link is identified by the
+name of its port on the switch. Times are in seconds.
 """
 
 from __future__ import annotations
@@ -24,22 +22,22 @@ from scenarios.real.hosts import Host, World
 from smeg.errors import LocalError
 
 RANDOM_RANGE = 10_000
-"""Shares are rounded to one part in so many."""
+"""The modulus for `numgen random`, which sets the resolution of probabilities."""
 REORDER_DELAY = 0.02
-"""Seconds by which an overtaken message is late."""
+"""Seconds by which a reordered packet is delayed."""
 MAX_QUEUED = "10000"
-"""Packets that wait at one end of a link."""
+"""netem's queue limit, in packets."""
 
 
 @dataclass(slots=True)
 class Link:
     mute: bool = False
-    """Whether nothing arrives that its host sends."""
+    """Whether all packets from the host are dropped."""
     deaf: bool = False
-    """Whether nothing arrives at its host."""
+    """Whether all packets to the host are dropped."""
     without_udp: bool = False
     losses: dict[str, float] = field(default_factory=dict)
-    """Shares of messages that are lost, by cause."""
+    """Loss probabilities, by cause."""
     delays: dict[str, float] = field(default_factory=dict)
 
     @property
@@ -65,22 +63,22 @@ class Links:
     duplicate: float = 0.0
     reordered: float = 0.0
     ports: dict[str, str] = field(default_factory=dict)
-    """The switch's names for links that it knows by another name."""
+    """By link: its actual port on the switch, if `slow_links.py` has been inserted in between."""
 
     def port(self, name: str) -> str:
         return self.ports.get(name, name)
 
     def rules(self) -> str:
-        """The rules for the switch, in the language of nftables."""
+        """The nftables ruleset that drops packets at the switch."""
         lines = []
         for side in self.sides:
             if side:
                 ports = _set(map(self.port, side))
                 lines.append(f"iifname {ports} oifname != {ports} drop")
-        for pairs, what in ((self.blocked, ""), (self.without_udp, "meta l4proto udp ")):
+        for pairs, protocol_match in ((self.blocked, ""), (self.without_udp, "meta l4proto udp ")):
             for pair in sorted(pairs):
                 for one, other in permutations(map(self.port, pair)):
-                    lines.append(f'iifname "{one}" oifname "{other}" {what}drop')
+                    lines.append(f'iifname "{one}" oifname "{other}" {protocol_match}drop')
         for name, link in ((self.port(name), link) for name, link in self.by_name.items()):
             if link.mute:
                 lines.append(f'iifname "{name}" drop')
@@ -89,20 +87,20 @@ class Links:
             if link.without_udp:
                 lines += [f'{direction}ifname "{name}" meta l4proto udp drop' for direction in "io"]
             if link.loss > 0:
-                lost = f"{_chance(link.loss)} drop"
+                lost = f"{_random_match(link.loss)} drop"
                 lines += [f'iifname "{name}" {lost}', f'oifname "{name}" {lost}']
         body = "\n".join(f"    {line}" for line in lines)
         chain = f"  chain through {{\n    type filter hook forward priority 0\n{body}\n  }}\n"
         return f"add table bridge faults\ndelete table bridge faults\ntable bridge faults {{\n{chain}}}\n"
 
-    def doubling(self) -> str:
-        """The rules that duplicate messages if there is no netem."""
+    def duplication_rules(self) -> str:
+        """The nftables ruleset that duplicates packets if there is no netem."""
         chains = ""
         if self.duplicate > 0:
-            some = _chance(self.duplicate)
+            match = _random_match(self.duplicate)
             chains = "".join(
                 f'  chain {name} {{\n    type filter hook egress device "{name}" priority 0\n'
-                f'    {some} dup to "{name}"\n  }}\n'
+                f'    {match} dup to "{name}"\n  }}\n'
                 for name in map(self.port, self.by_name)
             )
         return f"add table netdev doubles\ndelete table netdev doubles\ntable netdev doubles {{\n{chains}}}\n"
@@ -111,11 +109,13 @@ class Links:
         """The arguments of netem for the switch's end of a link. Empty if it is not needed."""
         options = self.from_host(name)
         if self.reordered > 0:
-            # On a link without delay, all messages stay behind but those that overtake. On one with a delay, the delays
-            # vary so much that messages overtake each other.
-            behind = f"{REORDER_DELAY * 1000:g}ms"
+            # On a link without delay, netem's `reorder` sends some packets at once and delays the rest. On a link with
+            # delay, jitter causes the reordering.
+            extra_delay = f"{REORDER_DELAY * 1000:g}ms"
             options = (
-                [*options, behind] if options else ["delay", behind, "reorder", f"{(1 - self.reordered) * 100:g}%"]
+                [*options, extra_delay]
+                if options
+                else ["delay", extra_delay, "reorder", f"{(1 - self.reordered) * 100:g}%"]
             )
         if self.duplicate > 0:
             options += ["duplicate", f"{self.duplicate * 100:g}%"]
@@ -127,10 +127,10 @@ class Links:
         return ["delay", f"{delay * 1000:g}ms"] if delay > 0 else []
 
 
-def _chance(share: float) -> str:
-    """A condition that is true for this share of the packets."""
-    parts = round(share * RANDOM_RANGE)
-    return f"numgen random mod {RANDOM_RANGE} < {parts}" if parts < RANDOM_RANGE else "meta length > 0"
+def _random_match(share: float) -> str:
+    """An nftables condition that matches this fraction of the packets."""
+    threshold = round(share * RANDOM_RANGE)
+    return f"numgen random mod {RANDOM_RANGE} < {threshold}" if threshold < RANDOM_RANGE else "meta length > 0"
 
 
 def _set(names: Iterable[str]) -> str:
@@ -140,20 +140,19 @@ def _set(names: Iterable[str]) -> str:
 class Underlay:
     """The switch of a world, and the hosts that are linked to it."""
 
-    def __init__(self, world: World, hosts: Iterable[Host], netem: bool, slows: bool) -> None:
-        """`slows`: whether links have to be slow at times. Without netem, this needs a program between the links and
-        the switch."""
+    def __init__(self, world: World, hosts: Iterable[Host], netem: bool, can_delay: bool) -> None:
+        """`can_delay`: whether delays must be possible. Without netem, this starts `slow_links.py`."""
         self._world = world
         self._hosts = {host.link: host for host in hosts}
         self._netem = netem
         self.links = Links({name: Link() for name in self._hosts})
-        self._queues: dict[tuple[str, str], list[str]] = {}
-        self._doubled = 0.0
-        # These rules drop nothing, so they are not loaded. The kernel may be unable to drop packets.
+        self._netem_options: dict[tuple[str, str], list[str]] = {}
+        self._applied_duplicate = 0.0
+        # The initial ruleset is empty and is not loaded, because the kernel may lack nftables for bridges.
         self._rules = self.links.rules()
-        self._slow: subprocess.Popen[bytes] | None = None
-        if slows and not netem:
-            self._slow = self._start_slow_links()
+        self._delay_process: subprocess.Popen[bytes] | None = None
+        if can_delay and not netem:
+            self._delay_process = self._start_slow_links()
 
     def apply(self) -> None:
         """Apply the state of `links`. Raises `LocalError`."""
@@ -163,16 +162,16 @@ class Underlay:
             self._rules = rules
         if self._netem:
             for name, host in self._hosts.items():
-                self._queue(name, name, self.links.towards_host(name), self._world.run)
-                self._queue(name, "eth0", self.links.from_host(name), partial(host.run, check=False))
+                self._set_netem(name, name, self.links.towards_host(name), self._world.run)
+                self._set_netem(name, "eth0", self.links.from_host(name), partial(host.run, check=False))
             return
-        if self.links.duplicate != self._doubled:
-            self._doubled = self.links.duplicate
-            self._check(self._world.run(["nft", self.links.doubling()]))
-        if self._slow is not None and self._slow.stdin is not None:
+        if self.links.duplicate != self._applied_duplicate:
+            self._applied_duplicate = self.links.duplicate
+            self._check(self._world.run(["nft", self.links.duplication_rules()]))
+        if self._delay_process is not None and self._delay_process.stdin is not None:
             for name, link in self.links.by_name.items():
-                self._slow.stdin.write(f"{name} {link.delay} {self.links.reordered}\n".encode())
-            self._slow.stdin.flush()
+                self._delay_process.stdin.write(f"{name} {link.delay} {self.links.reordered}\n".encode())
+            self._delay_process.stdin.flush()
 
     def cut(self, name: str, state: Literal["up", "down"]) -> None:
         """Unplug a cable, or plug it in again."""
@@ -196,16 +195,16 @@ class Underlay:
             raise LocalError("underlay-refused", "links cannot be slowed down", "play it where the kernel has netem")
         return slow
 
-    def _queue(
+    def _set_netem(
         self, name: str, device: str, options: list[str], run: Callable[[list[str]], CompletedProcess[str]]
     ) -> None:
-        if options == self._queues.get((name, device), []):
+        if options == self._netem_options.get((name, device), []):
             return
-        self._queues[name, device] = options
+        self._netem_options[name, device] = options
         argv = ["tc", "qdisc", "replace" if options else "delete", "dev", device, "root"]
         self._check(run([*argv, "netem", "limit", MAX_QUEUED, *options] if options else argv))
 
-    def _check(self, done: CompletedProcess[str]) -> None:
-        if done.returncode != 0:
-            what = f"{done.args[0]} has refused a command: {' '.join(done.stderr.split())[:200]}"
+    def _check(self, result: CompletedProcess[str]) -> None:
+        if result.returncode != 0:
+            what = f"{result.args[0]} has refused a command: {' '.join(result.stderr.split())[:200]}"
             raise LocalError("underlay-refused", what, "see what this kernel has: nftables of the bridge family, netem")

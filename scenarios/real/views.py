@@ -1,7 +1,7 @@
-"""Polls real daemons for their views: members, liveness, leader, and the digest of their documents.
+"""Polls a real daemon for its view of each mesh: members, liveness, leader, and the digest of its documents.
 
-Each daemon is asked twice a second, all at the same time. Their events show what has changed in between, so that
-nothing is missed. If a daemon does not answer, its last view counts until it is too old.
+The daemon is polled twice a second, and its event log supplies the changes in between. If it does not reply, its last
+view stays valid for `STALE_AFTER` seconds.
 """
 
 from __future__ import annotations
@@ -22,9 +22,8 @@ from smeg.errors import Problem
 POLL_INTERVAL = 0.5
 """Seconds between two rounds of requests to a daemon."""
 STALE_AFTER = 4.0
-"""Seconds after which a view is too old."""
 REFRESH_AFTER = 5.0
-"""Seconds after which members are asked for even if nothing seems to have changed."""
+"""Seconds after which the member list is fetched even if nothing seems to have changed."""
 Rows = Mapping[str, Mapping[str, Any]]
 
 
@@ -34,10 +33,11 @@ class MeshView:
     rows: Rows = field(default_factory=dict)
     """The members by name."""
     changed: bool = True
-    """Whether the members have to be asked for."""
-    asked_at: float = 0.0
+    """Whether the member list has to be fetched again."""
+    fetched_at: float = 0.0
 
     def silent(self) -> frozenset[str]:
+        """The members that the daemon considers dead or down."""
         return frozenset(name for name, row in self.rows.items() if row["state"] in ("pruned", "daemon-down"))
 
     def leader(self) -> str | None:
@@ -48,62 +48,62 @@ class ViewPoller:
     def __init__(
         self, reactor: Reactor, host: RealHost, observer: Observer, patience: float, queues: bool = False
     ) -> None:
-        """`queues`: whether to ask how many messages wait for actors."""
+        """`patience` multiplies `STALE_AFTER`. `queues`: whether to poll the lengths of the actors' inboxes too."""
         self._queues = queues
         self.deepest = 0
-        """The most messages that were seen waiting for one actor."""
+        """The longest actor inbox that was observed."""
         self._reactor = reactor
         self._host = host
         self._observer = observer
         self._patience = patience
         self.by_mesh: dict[str, MeshView] = {}
-        self.at = 0.0
-        """When the last complete answer was given, on the monotonic clock."""
-        self._since: tuple[str, int] = ("", 0)
-        """The run of the daemon whose events are read, and the number of the next event."""
+        self.updated_at = 0.0
+        """The start of the last completed polling round, on the monotonic clock."""
+        self._cursor: tuple[str, int] = ("", 0)
+        """The cursor in the event log: the id of the daemon process, and the number of its next event."""
         self._silent: dict[str, set[str]] = {}
         """By mesh: the members that the daemon thinks dead, according to its events."""
         self._round_began_at = 0.0
 
     def forget(self) -> None:
-        """Another daemon starts, so the views of the earlier one do not count."""
+        """Discard the views, because the daemon has exited or is being restarted."""
         self.by_mesh.clear()
-        self.at = 0.0
+        self.updated_at = 0.0
 
     @property
     def fresh(self) -> bool:
-        return time.monotonic() < self.at + STALE_AFTER * self._patience
+        return time.monotonic() < self.updated_at + STALE_AFTER * self._patience
 
-    def seen(self, mesh: str) -> DaemonView | None:
+    def daemon_view(self, mesh: str) -> DaemonView | None:
         view = self.by_mesh.get(mesh)
         if view is None or not view.digest or not view.rows or not self.fresh:
             return None
         return DaemonView((view.digest, tuple(sorted(view.rows))), view.silent(), view.leader())
 
     def poll(self) -> None:
-        """Ask now, and from now on regularly."""
+        """Start a polling round, and schedule the next one."""
         self._reactor.call(POLL_INTERVAL, self.poll)
         if self._host.daemon is None or not self._host.daemon.running:
             self.forget()
             return
         self._host.update_peak_memory()
-        if self._host.polling.busy:
+        if self._host.poll_client.busy:
             return
         self._round_began_at = time.monotonic()
-        run, number = self._since
-        self._host.polling.ask(self._events, "events", run=run, since=number)
-        self._host.polling.ask(self._meshes, "list-meshes")
+        run, number = self._cursor
+        self._host.poll_client.ask(self._on_events, "events", run=run, since=number)
+        self._host.poll_client.ask(self._on_meshes, "list-meshes")
         if self._queues:
-            self._host.polling.ask(self._metrics, "metrics")
+            self._host.poll_client.ask(self._on_metrics, "metrics")
 
-    def _events(self, answer: Reply) -> None:
-        if isinstance(answer, Problem):
+    def _on_events(self, reply: Reply) -> None:
+        if isinstance(reply, Problem):
             return
-        if answer["run"] != self._since[0]:
-            # Another daemon runs now, which does not have the view of the earlier one.
+        if reply["run"] != self._cursor[0]:
+            # The daemon has restarted, and has lost its previous view.
             self._silent.clear()
-        self._since = (answer["run"], answer["next"])
-        for event in answer["events"]:
+        self._cursor = (reply["run"], reply["next"])
+        for event in reply["events"]:
             view = self.by_mesh.get(event["mesh"])
             if view is not None:
                 view.changed = True
@@ -120,40 +120,40 @@ class ViewPoller:
                 silent.discard(name)
                 self._observer.report_liveness(self._host.name, mesh, (), (name,), ())
             case "problem":
-                self._observer.noticed(self._host.name, code)
+                self._observer.report_problem(self._host.name, code)
 
-    def _metrics(self, answer: Reply) -> None:
-        if not isinstance(answer, Problem):
-            depths = re.findall(r"^smegmesh_queue_messages\S* (\d+)", str(answer["text"]), re.MULTILINE)
+    def _on_metrics(self, reply: Reply) -> None:
+        if not isinstance(reply, Problem):
+            depths = re.findall(r"^smegmesh_queue_messages\S* (\d+)", str(reply["text"]), re.MULTILINE)
             self.deepest = max([self.deepest, *map(int, depths)])
 
-    def _meshes(self, answer: Reply) -> None:
-        if isinstance(answer, Problem):
+    def _on_meshes(self, reply: Reply) -> None:
+        if isinstance(reply, Problem):
             return
-        names = [row["name"] for row in answer["meshes"]]
+        names = [row["name"] for row in reply["meshes"]]
         self.by_mesh = {name: self.by_mesh.get(name, MeshView()) for name in names}
         for name in names:
-            self._host.polling.ask(partial(self._digest, name), "converge", mesh=name)
+            self._host.poll_client.ask(partial(self._on_digest, name), "converge", mesh=name)
         if not names:
-            self.at = self._round_began_at
+            self.updated_at = self._round_began_at
 
-    def _digest(self, mesh: str, answer: Reply) -> None:
+    def _on_digest(self, mesh: str, reply: Reply) -> None:
         view = self.by_mesh.get(mesh)
         if view is None:
             return
-        if isinstance(answer, Problem):
-            if answer.code != NO_REPLY:
+        if isinstance(reply, Problem):
+            if reply.code != NO_REPLY:
                 view.digest = ""
             return
         now = time.monotonic()
-        if answer["digest"] != view.digest or view.changed or now > view.asked_at + REFRESH_AFTER:
-            view.digest, view.changed, view.asked_at = answer["digest"], False, now
-            self._host.polling.ask(partial(self._members, mesh), "members", mesh=mesh)
+        if reply["digest"] != view.digest or view.changed or now > view.fetched_at + REFRESH_AFTER:
+            view.digest, view.changed, view.fetched_at = reply["digest"], False, now
+            self._host.poll_client.ask(partial(self._on_members, mesh), "members", mesh=mesh)
         else:
-            self.at = self._round_began_at
+            self.updated_at = self._round_began_at
 
-    def _members(self, mesh: str, answer: Reply) -> None:
+    def _on_members(self, mesh: str, reply: Reply) -> None:
         view = self.by_mesh.get(mesh)
-        if view is not None and not isinstance(answer, Problem):
-            view.rows = {row["name"]: row for row in answer["members"] if row["state"] != "quarantined"}
-            self.at = self._round_began_at
+        if view is not None and not isinstance(reply, Problem):
+            view.rows = {row["name"]: row for row in reply["members"] if row["state"] != "quarantined"}
+            self.updated_at = self._round_began_at

@@ -1,1 +1,1 @@
-"""The report of a run: one HTML page that loads nothing from elsewhere. Start with `report.py`."""
+"""Renders a run as one self-contained HTML page with SVG charts. Start with `report.py`."""

@@ -1,4 +1,4 @@
-"""Writes HTML, SVG and small images. Everything is part of one file, and nothing is ever loaded from elsewhere."""
+"""Builds the HTML and SVG elements, inline PNG images and formatted numbers of a run's report."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ def tag(name: str, content: str = "", **attributes: object) -> str:
 
 
 def number(value: float) -> str:
-    """A number with at most two decimals, which is enough for pictures."""
+    """Format a number with at most two decimals."""
     return f"{value:.2f}".rstrip("0").rstrip(".")
 
 
 def seconds(value: float) -> str:
-    """A time for people, for example `4.2 s`, `3 min 20 s` or `1 h 5 min`."""
+    """Format a duration, for example `4.2 s`, `3 min 20 s` or `1 h 5 min`."""
     if value < 100:
         return f"{number(round(value, 1))} s"
     minutes, left = divmod(round(value), 60)
@@ -39,7 +39,6 @@ def seconds(value: float) -> str:
 
 
 def format_bytes(value: float) -> str:
-    """A number of bytes for people."""
     for unit in ("B", "KB", "MB"):
         if value < 1000:
             return f"{value:.3g} {unit}"
@@ -52,9 +51,9 @@ def png_data_url(rows: Sequence[bytes], palette: Sequence[Colour]) -> str:
     and all rows must have the same length, which must not be 0."""
     head = pack(">IIBBBBB", len(rows[0]), len(rows), 8, 3, 0, 0, 0)
     colours = b"".join(bytes(colour[:3]) for colour in palette)
-    opaque = bytes(colour[3] for colour in palette)
+    alphas = bytes(colour[3] for colour in palette)
     body = zlib.compress(b"".join(b"\0" + row for row in rows), 9)
-    chunks = ((b"IHDR", head), (b"PLTE", colours), (b"tRNS", opaque), (b"IDAT", body), (b"IEND", b""))
+    chunks = ((b"IHDR", head), (b"PLTE", colours), (b"tRNS", alphas), (b"IDAT", body), (b"IEND", b""))
     image = b"\x89PNG\r\n\x1a\n" + b"".join(
         pack(">I", len(data)) + kind + data + pack(">I", zlib.crc32(kind + data)) for kind, data in chunks
     )

@@ -1,4 +1,4 @@
-"""A finished run as its report shows it."""
+"""Collects the data of a finished run for its report, and computes the time span of each event."""
 
 from __future__ import annotations
 
@@ -16,34 +16,34 @@ from scenarios.script.verb import LastingFault
 class EventSpan:
     at: float
     until: float
-    """When the event had happened to the last host, or was undone. Equal to `at` if it was over at once."""
+    """When the event reached its last host, or was undone. Equal to `at` for an instantaneous event."""
     name: str
     action: a.Action
     hosts: tuple[str, ...]
 
 
 class RunData:
-    def __init__(self, origin: Run, limits: Sequence[Limitation], play: RunResult) -> None:
-        self.origin = origin
+    def __init__(self, parameters: Run, limits: Sequence[Limitation], result: RunResult) -> None:
+        self.parameters = parameters
         self.limits = limits
-        self.play = play
-        self.series = play.series
-        self.span = max(play.seconds, 1.0)
+        self.result = result
+        self.series = result.series
+        self.span = max(result.seconds, 1.0)
         """The length of the time axis in seconds."""
-        self._actions = [event.action for event in origin.script.timeline]
-        self._last_acts = {index: at for at, index, _ in play.series.acts}
-        self.events = [self._event_span(event) for event in play.events]
+        self._actions = [event.action for event in parameters.script.timeline]
+        self._last_action_at = {index: at for at, index, _ in result.series.acts}
+        self.events = [self._event_span(event) for event in result.events]
 
     def _event_span(self, event: ExecutedEvent) -> EventSpan:
         action = self._actions[event.index]
         if action.stays:
-            later = (other for other in self.play.events if other.index > event.index)
-            until = next((other.at for other in later if self._ends(event, other)), self.play.seconds)
+            later = (other for other in self.result.events if other.index > event.index)
+            until = next((other.at for other in later if self._is_ended_by(event, other)), self.result.seconds)
         else:
-            until = max(event.at, self._last_acts.get(event.index, 0.0))
+            until = max(event.at, self._last_action_at.get(event.index, 0.0))
         return EventSpan(event.at, until, event.name, action, event.hosts)
 
-    def _ends(self, event: ExecutedEvent, later: ExecutedEvent) -> bool:
+    def _is_ended_by(self, event: ExecutedEvent, later: ExecutedEvent) -> bool:
         """Whether a later event ends or replaces the effect of an event, on at least one of its hosts."""
         if event.hosts and later.hosts and set(event.hosts).isdisjoint(later.hosts):
             return False

@@ -1,5 +1,4 @@
-"""Pictures with the same time axis, so that they can be read together: the events, the checks, and the beliefs of the
-hosts."""
+"""Draws the SVG strips of a run's report, which share one time axis: the events and the liveness heat map."""
 
 from __future__ import annotations
 
@@ -16,7 +15,7 @@ from scenarios.script.verb import Category
 
 WIDTH = 1100
 LEFT = 122
-"""The distance from the left edge of a picture to time 0. Lengths are in the units of SVG."""
+"""The x coordinate of time 0. Lengths are in SVG user units."""
 AXIS_LENGTH = 960
 LANE_HEIGHT = 22
 MAX_LANES = 24
@@ -32,6 +31,7 @@ DARK: tuple[Colour, ...] = (
     (226, 121, 178, 255),
     *((round(110 + 145 * k / 7), round(62 + 100 * k / 7), round(24 + 30 * k / 7), 255) for k in range(8)),
 )  # fmt: skip
+"""The RGBA palettes of the heat map for the two colour schemes, indexed by the cell values of `liveness_raster`."""
 
 
 def x_of(run: RunData, at: float) -> float:
@@ -39,7 +39,7 @@ def x_of(run: RunData, at: float) -> float:
 
 
 def strip(run: RunData, name: str, height: float, inside: str, title: str) -> str:
-    """A picture with the time axis below it, and a line at the time of each event."""
+    """Wrap SVG content in a chart with the time axis below it, and a vertical line at each event."""
     lines = "".join(
         tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=0, y2=height, class_="moment")
         for at in sorted({event.at for event in run.events})[:200]
@@ -63,11 +63,11 @@ def _axis(run: RunData, height: float) -> str:
     return tag("line", x1=LEFT, x2=LEFT + AXIS_LENGTH, y1=height, y2=height, class_="axis") + "".join(
         tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=height, y2=height + 4, class_="axis")
         + tag("text", escape(seconds(at)), x=x_of(run, at), y=height + 16, class_="tick middle")
-        for at in _times(run.span)
+        for at in _time_ticks(run.span)
     )
 
 
-def _times(span: float) -> list[float]:
+def _time_ticks(span: float) -> list[float]:
     if span <= 300:
         return tick_values(span, 9)
     step = next(k for k in (60, 120, 300, 600, 1800, 3600, 7200, 21600, 86400, 604800) if span / k <= 10 or k == 604800)
@@ -75,42 +75,45 @@ def _times(span: float) -> list[float]:
 
 
 def event_strip(run: RunData) -> str:
+    """Draw each event with its label in the first lane (row) that has room for it."""
     lanes: list[float] = []
-    drawn = []
+    elements = []
     left_out = 0
     for event in run.events:
-        text = _event_label(event, len(run.play.hosts))
+        text = _event_label(event, len(run.result.hosts))
         begin, end = x_of(run, event.at), x_of(run, event.until)
         width = 14 + 6.7 * len(text)
-        free = end + width if end + width < WIDTH else max(end, begin + 8)
+        right_edge = end + width if end + width < WIDTH else max(end, begin + 8)
         lane = next(
-            (number for number, used_to in enumerate(lanes) if used_to + 14 < _starts(begin, end, width)), len(lanes)
+            (number for number, used_to in enumerate(lanes) if used_to + 14 < _left_edge(begin, end, width)), len(lanes)
         )
         if lane >= MAX_LANES:
             left_out += 1
             continue
-        lanes[lane : lane + 1] = [free]
-        drawn.append(_event(event, begin, end, width, lane, text))
+        lanes[lane : lane + 1] = [right_edge]
+        elements.append(_event(event, begin, end, width, lane, text))
     more = (
         tag("text", f"and {left_out} more", x=LEFT, y=LANE_HEIGHT * len(lanes) + 14, class_="tick") if left_out else ""
     )
     height = LANE_HEIGHT * max(1, len(lanes)) + (LANE_HEIGHT if left_out else 4)
-    return strip(run, "faults", height, "".join(drawn) + more, "What was done, and when")
+    return strip(run, "faults", height, "".join(elements) + more, "What was done, and when")
 
 
-def _starts(begin: float, end: float, width: float) -> float:
+def _left_edge(begin: float, end: float, width: float) -> float:
+    """The left edge of an event including its label, which is on the left if it does not fit on the right."""
     return begin - 8 if end + width < WIDTH else begin - width
 
 
 def _event_label(event: EventSpan, all_hosts: int) -> str:
     count = len(event.hosts)
-    some = f"{count} hosts" if count < all_hosts else "everyone"
-    subjects = event.hosts[0] if count == 1 else some if count else ""
+    subjects = "".join(event.hosts[:1])
+    if count > 1:
+        subjects = f"{count} hosts" if count < all_hosts else "everyone"
     if event.action.only_ends:
         subjects = f"ends for {subjects}" if subjects else "ends"
     verb = WORDS[type(event.action)]
-    named = f"{event.name}: " if event.name != verb and not event.name.startswith(f"{verb}-") else ""
-    return f"{named}{verb}" if isinstance(event.action, Heal) else f"{named}{verb} {subjects}".strip()
+    names_text = f"{event.name}: " if event.name != verb and not event.name.startswith(f"{verb}-") else ""
+    return f"{names_text}{verb}" if isinstance(event.action, Heal) else f"{names_text}{verb} {subjects}".strip()
 
 
 def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, text: str) -> str:
@@ -127,27 +130,27 @@ def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, 
         if category is Category.REPAIR
         else tag("path", d=f"M{begin:.1f} {middle - 7:g}l7 7l-7 7l-7-7z", class_=f"mark {kind}")
     )
-    right = end + width < WIDTH
+    label_fits_right = end + width < WIDTH
     label = tag(
-        "text", escape(text), x=(max(end, begin + 4) + 8) if right else begin - 11, y=middle + 4.2,
-        class_="label" if right else "label end",
+        "text", escape(text), x=(max(end, begin + 4) + 8) if label_fits_right else begin - 11, y=middle + 4.2,
+        class_="label" if label_fits_right else "label end",
     )  # fmt: skip
-    named = ", ".join(event.hosts[:12]) + (f" and {len(event.hosts) - 12} more" if len(event.hosts) > 12 else "")
-    return tag("g", tag("title", escape(f"{seconds(event.at)}: {text}; {named}")) + bar + shape + label)
+    names_text = ", ".join(event.hosts[:12]) + (f" and {len(event.hosts) - 12} more" if len(event.hosts) > 12 else "")
+    return tag("g", tag("title", escape(f"{seconds(event.at)}: {text}; {names_text}")) + bar + shape + label)
 
 
 def liveness_strip(run: RunData, raster: Raster) -> str:
     if not raster.rows:
         return ""
-    least = 14.0 if len(raster.rows) <= MAX_NAMED else 1.0
-    row_height = max(least, min(18.0, 420 / len(raster.rows)))
+    min_height = 14.0 if len(raster.rows) <= MAX_NAMED else 1.0
+    row_height = max(min_height, min(18.0, 420 / len(raster.rows)))
     height = row_height * len(raster.rows)
     images = "".join(
         tag("image", href=png_data_url(raster.rows, palette), x=LEFT, y=0, width=AXIS_LENGTH, height=height,
             preserveAspectRatio="none", class_=f"raster {scheme}")
         for scheme, palette in (("light", LIGHT), ("dark", DARK))
     )  # fmt: skip
-    seams = "".join(
+    separators = "".join(
         tag("line", x1=LEFT, x2=LEFT + AXIS_LENGTH, y1=row_height * row, y2=row_height * row, class_="seam")
         for row in range(1, len(raster.rows))
         if row_height >= 6
@@ -158,20 +161,20 @@ def liveness_strip(run: RunData, raster: Raster) -> str:
             for number, row in enumerate(raster.hosts)
         )
     else:
-        names = _groups(raster.hosts, row_height)
+        names = _group_brackets(raster.hosts, row_height)
     title = "Who was up, and who was thought dead, by how many of those who should know"
-    return strip(run, "minds", height, images + seams + names, title)
+    return strip(run, "minds", height, images + separators + names, title)
 
 
-def _groups(rows: Sequence[Sequence[str]], row_height: float) -> str:
+def _group_brackets(rows: Sequence[Sequence[str]], row_height: float) -> str:
     """A bracket beside the rows of each group, with the name of the group if there is room."""
-    named = [group_of(row[0]) for row in rows]
-    found, begin = "", 0
-    for number in range(1, len(named) + 1):
-        if number == len(named) or named[number] != named[begin]:
+    groups = [group_of(row[0]) for row in rows]
+    svg, begin = "", 0
+    for number in range(1, len(groups) + 1):
+        if number == len(groups) or groups[number] != groups[begin]:
             top, bottom = row_height * begin + 1, row_height * number - 1
-            found += tag("path", d=f"M{LEFT - 4} {top:.1f}h-5V{bottom:.1f}h5", class_="bracket")
+            svg += tag("path", d=f"M{LEFT - 4} {top:.1f}h-5V{bottom:.1f}h5", class_="bracket")
             if bottom - top >= 9:
-                found += tag("text", escape(named[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")
+                svg += tag("text", escape(groups[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")
             begin = number
-    return found
+    return svg

@@ -1,4 +1,7 @@
-"""The checks of a script. They compare what the stage shows of the world with what has really happened to the hosts."""
+"""Evaluates the checks of a script, by comparing the daemons' views and packet paths with the ground truth.
+
+Each check returns a description of its failure, or an empty string if it passes.
+"""
 
 from __future__ import annotations
 
@@ -18,16 +21,16 @@ from scenarios.script.model import Script
 from scenarios.script.verb import VisibleChange
 
 MAX_PAIRS = 100
-"""Pairs of hosts between which packets are checked."""
+"""The number of host pairs that a packet check samples."""
 MAX_NAMED = 3
-"""Hosts or pairs that a verdict names."""
+"""The number of hosts or pairs that a failure message lists."""
 NO_MATCHING_HOST = "no host matches at this moment"
 NO_OBSERVER = "no host is up that could know it"
 """A host does not count if its link is cut, or if it was paused a moment ago."""
 HOST_CHANGES = (VisibleChange.HOSTS_GONE, VisibleChange.HOSTS_BACK, VisibleChange.HOSTS_CUT_OFF)
-"""News that can only be checked in a mesh of these hosts."""
+"""Changes that only the members of the affected hosts' mesh can observe."""
 FALSE_ALARM_RATE = 1e-4
-"""The probability with which chance may exceed `max_bin_load`."""
+"""The accepted probability that a fair random distribution exceeds `max_bin_load`."""
 Pair = tuple[str, str]
 
 
@@ -35,7 +38,7 @@ Pair = tuple[str, str]
 class Checks:
     script: Script
     truth: GroundTruth
-    stage: Testbed
+    testbed: Testbed
     observations: Observations
     chooser: HostChooser
     patience: float = 1.0
@@ -43,16 +46,16 @@ class Checks:
     addresses: dict[str, dict[str, str]] = field(default_factory=dict)
     """The mesh addresses at the start, by host and mesh."""
     _pairs: dict[int, tuple[tuple[tuple[str, ...], ...], list[Pair]]] = field(default_factory=dict)
-    """By check: the senders and receivers, and the pairs that were chosen."""
+    """By `id` of a check: its senders and receivers, and the pairs sampled from them."""
     _sent: deque[tuple[float, Mapping[str, tuple[int, int]]]] = field(default_factory=deque)
-    """Times, and what each host had sent by then. The first entry is at least `RATE_WINDOW` seconds old, if there is
-    one of that age."""
-    _busiest: tuple[float, str] = (0.0, "")
+    """A sliding window of times and each host's send counters. Once the run is old enough, the first entry is at least
+    `RATE_WINDOW` seconds old."""
+    _peak_rate: tuple[float, str] = (0.0, "")
     """The highest rate so far in messages a second, and the host that sent at this rate."""
 
     def begin(self) -> None:
-        """Called when the meshes are formed and idle."""
-        self._sent.append((self.stage.now, self.stage.sent()))
+        """Record the baseline counters and addresses. Call this when setup is complete."""
+        self._sent.append((self.testbed.now, self.testbed.sent()))
         if self.script.uses(e.SameAddress):
             self._remember_addresses()
 
@@ -61,13 +64,13 @@ class Checks:
             self.addresses[host] = self._own_addresses(host)
         # Hosts that are off have addresses, too. The running members know them.
         for mesh in self.script.meshes:
-            views = (self.stage.members(host, mesh) for host in self.truth.running_members(mesh))
+            views = (self.testbed.members(host, mesh) for host in self.truth.running_members(mesh))
             for host, address in next(views, {}).items():
                 self.addresses[host].setdefault(mesh, address)
 
     def failure(self, check: e.Check, event: int | None = None) -> str:
-        """Describes what is wrong. Empty if the check passes. `known-by-all` is about the event `event` or, without
-        one, the last event that happened, unless the check names another."""
+        """Describe why a check fails. Empty if it passes. A `known-by-all` that names no event refers to the timeline
+        index `event`, or by default to the latest event."""
         match check:
             case e.Converged():
                 return self._converged(check)
@@ -87,13 +90,13 @@ class Checks:
             case e.NoLoop():
                 return _summary([f"{' '.join(path)} at {at:.2f} s" for at, path in self.observations.loops])
             case e.SharesWithin():
-                return self._shares(check)
+                return self._load_is_balanced(check)
             case e.LeadsThrough():
                 return self._leads_through(check)
             case e.SameAddress():
                 return self._same_address(check)
             case e.NoInterfaceLeft(hosts):
-                found = [(host, self.stage.interfaces(host)) for host in self.chooser.stable_hosts(hosts)]
+                found = [(host, self.testbed.interfaces(host)) for host in self.chooser.stable_hosts(hosts)]
                 return (
                     _summary([f"{host} has {count} of them" for host, count in found if count])
                     if found
@@ -107,64 +110,68 @@ class Checks:
                     return f"{_names(missing)} did not report {problem}"
                 return "" if chosen else NO_MATCHING_HOST
             case e.Hidden() | e.Dropped() | e.Kept():
-                return self._tidied_up(check)
+                return self._hidden_dropped_or_kept(check)
             case e.Outage(longest):
-                seconds, what = self.stage.traffic.longest_outage()
+                seconds, what = self.testbed.traffic.longest_outage()
                 return what if seconds > longest * self.patience else ""
 
     # Members.
 
     def _converged(self, check: e.Converged) -> str:
-        mesh, wrong = self.script.mesh(check.mesh), []
+        mesh, failures = self.script.mesh(check.mesh), []
         chosen = set(self.chooser.stable_hosts(check.hosts))
         running = self.truth.running_members(mesh)
         hosts = [host for host in running if host in chosen and not self.truth.is_cut_off(host)]
         if not hosts:
             return f"none of these hosts is up and in {mesh}, with a link that is not cut"
         for _, side in groupby(sorted(hosts, key=self._side), self._side):
-            wrong += self._disagreements(mesh, list(side))
-        return _summary(wrong)
+            failures += self._disagreements(mesh, list(side))
+        return _summary(failures)
 
     def _side(self, host: str) -> int:
         return self.truth.sides.get(host, -1)
 
     def _disagreements(self, mesh: str, hosts: list[str]) -> list[str]:
-        """Describes what is wrong among hosts that can reach each other."""
-        wrong: list[str] = []
+        """Describe how the views of mutually reachable hosts differ from each other or from the ground truth."""
+        failures: list[str] = []
         digests: set[object] = set()
         silent = self.truth.expected_dead(mesh, hosts[0])
         # Dead ephemeral members may be hidden or dropped.
-        tidied = silent & self.truth.ephemeral[mesh]
-        either, silent = (self.truth.uncertain() - silent) | tidied, silent - tidied
+        removable = silent & self.truth.ephemeral[mesh]
+        undecided = (self.truth.uncertain() - silent) | removable  # May be considered dead or alive.
+        silent -= removable
         for host in hosts:
-            view = self.stage.seen(host, mesh)
+            view = self.testbed.daemon_view(host, mesh)
             if view is None:
-                wrong.append(f"{host} is not in {mesh}")
+                failures.append(f"{host} is not in {mesh}")
                 continue
             digests.add(view.digest)
-            if view.silent - either != silent:
-                wrong.append(f"{host} {_difference('think {} dead', view.silent - either, silent)}")
+            if view.silent - undecided != silent:
+                failures.append(f"{host} {_difference('think {} dead', view.silent - undecided, silent)}")
         if len(digests) > 1:
-            wrong.append(f"they know {len(digests)} different things")
-        if not wrong:
-            members, right = self.stage.members(hosts[0], mesh).keys() - tidied, self.truth.members[mesh] - tidied
-            if members != right and not self.truth.sides:
-                wrong.append(f"{hosts[0]} {_difference('have {} as a member', members, right)}")
-        return wrong
+            failures.append(f"they know {len(digests)} different things")
+        if not failures:
+            members, expected = (
+                self.testbed.members(hosts[0], mesh).keys() - removable,
+                self.truth.members[mesh] - removable,
+            )
+            if members != expected and not self.truth.sides:
+                failures.append(f"{hosts[0]} {_difference('have {} as a member', members, expected)}")
+        return failures
 
-    def _tidied_up(self, check: e.Hidden | e.Dropped | e.Kept) -> str:
+    def _hidden_dropped_or_kept(self, check: e.Hidden | e.Dropped | e.Kept) -> str:
         mesh, subjects = self.script.mesh(check.mesh), self.chooser.stable_hosts(check.hosts)
-        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.stage.now)]
-        wrong = [] if hosts and subjects else [NO_OBSERVER if subjects else NO_MATCHING_HOST]
+        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.testbed.now)]
+        failures = [] if hosts and subjects else [NO_OBSERVER if subjects else NO_MATCHING_HOST]
         for host in hosts:
             if isinstance(check, e.Hidden):
-                gone = (one for one in subjects if not self.truth.can_send(one) or not self.truth.together(host, one))
-                verb, found = "lists", [one for one in gone if self.stage.is_member(host, mesh, one)]
+                gone = (one for one in subjects if not self.truth.can_send(one) or not self.truth.same_side(host, one))
+                verb, found = "lists", [one for one in gone if self.testbed.is_member(host, mesh, one)]
             else:
                 verb, is_wanted = ("lacks", True) if isinstance(check, e.Kept) else ("has", False)
-                found = [one for one in subjects if self.stage.has_record(host, mesh, one) is not is_wanted]
-            wrong += [f"{host} {verb} {_names(found)}"] if found else []
-        return _summary(wrong)
+                found = [one for one in subjects if self.testbed.has_record(host, mesh, one) is not is_wanted]
+            failures += [f"{host} {verb} {_names(found)}"] if found else []
+        return _summary(failures)
 
     def _known_by_all(self, check: e.KnownByAll, event: int | None) -> str:
         mesh, index = self.script.mesh(check.mesh), self.script.index_of(check.event) if check.event else event
@@ -176,18 +183,18 @@ class Checks:
         undone = self._undone(index, action, subjects)
         if undone:
             return undone
-        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.stage.now)]
+        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.testbed.now)]
         if not hosts:
             return NO_OBSERVER
-        wrong = [(host, missed) for host, missed in self._unnoticed(hosts, mesh, action, subjects) if missed]
-        if (len(hosts) - len(wrong)) / len(hosts) >= check.at_least:
+        failures = [(host, missed) for host, missed in self._unnoticed(hosts, mesh, action, subjects) if missed]
+        if (len(hosts) - len(failures)) / len(hosts) >= check.at_least:
             return ""
         return _summary(
-            [f"{host} has not noticed it for {_names(missed)}" for host, missed in wrong[:MAX_NAMED]], len(wrong)
+            [f"{host} has not noticed it for {_names(missed)}" for host, missed in failures[:MAX_NAMED]], len(failures)
         )
 
     def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
-        """Why the result of an event cannot be known any more: it has been undone. Empty if it has not."""
+        """Describe how a later event has reverted this one, so that members cannot observe it. Empty if none has."""
         if action.visible_change is VisibleChange.HOSTS_GONE:
             back = [host for host in subjects if self.truth.running(host)]
             return f"{_names(back)} came back" if back else ""
@@ -199,92 +206,93 @@ class Checks:
             gone = [host for host in subjects if not self.truth.running(host) and host in taken_down]
             return f"{_names(gone)} went again" if gone else ""
         healed = isinstance(action, a.Partition) and not self.truth.sides
-        healed = healed or (isinstance(action, a.Isolate) and not self.truth.mute.issuperset(subjects))
+        healed = healed or (isinstance(action, a.Isolate) and not self.truth.outbound_blocked.issuperset(subjects))
         return "it is healed" if healed else ""
 
     def _unnoticed(
         self, hosts: list[str], mesh: str, action: a.Action, subjects: tuple[str, ...]
     ) -> Iterator[tuple[str, Set[str]]]:
-        """Each of these hosts, with the hosts of an event whose new state it does not know yet."""
+        """Yield each host with the event's hosts (`subjects`) whose new state it has not learned yet."""
         if action.visible_change is VisibleChange.MEMBERSHIP:
-            new = isinstance(action, a.Join)
+            is_join = isinstance(action, a.Join)
             for host in hosts:
-                yield host, {one for one in subjects if self.stage.is_member(host, mesh, one) is not new} - {host}
+                yield host, {one for one in subjects if self.testbed.is_member(host, mesh, one) is not is_join} - {host}
             return
-        about = self.truth.members[mesh] & set(subjects) if subjects else self.truth.members[mesh]
+        affected = self.truth.members[mesh] & set(subjects) if subjects else self.truth.members[mesh]
         one_of_each_side = {self._side(host): host for host in hosts}
-        dead = {side: about & self.truth.expected_dead(mesh, host) for side, host in one_of_each_side.items()}
-        certain = {side: (about - self.truth.uncertain()) | dead[side] for side in dead}
+        dead = {side: affected & self.truth.expected_dead(mesh, host) for side, host in one_of_each_side.items()}
+        certain = {side: (affected - self.truth.uncertain()) | dead[side] for side in dead}
         for host in hosts:
-            view, side = self.stage.seen(host, mesh), self._side(host)
+            view, side = self.testbed.daemon_view(host, mesh), self._side(host)
             yield host, {host} if view is None else ((view.silent & certain[side]) ^ dead[side]) - {host}
 
     def _one_leader(self, mesh: str) -> str:
-        followed: dict[int, Counter[str]] = {}
+        leaders_by_side: dict[int, Counter[str]] = {}
         for host in self.truth.running_members(mesh):
-            if self.truth.has_valid_view(host, self.stage.now):
-                view = self.stage.seen(host, mesh)
+            if self.truth.has_valid_view(host, self.testbed.now):
+                view = self.testbed.daemon_view(host, mesh)
                 leader = view.leader if view is not None and view.leader is not None else "nobody"
-                followed.setdefault(self._side(host), Counter())[leader] += 1
+                leaders_by_side.setdefault(self._side(host), Counter())[leader] += 1
         members = self.truth.members[mesh]
-        wrong = [] if followed else [NO_OBSERVER]
-        for side, leaders in followed.items():
+        failures = [] if leaders_by_side else [NO_OBSERVER]
+        for side, leaders in leaders_by_side.items():
             (leader, _), *others = leaders.most_common()
             if others:
-                wrong.append(" and ".join(f"{count} follow {name}" for name, count in leaders.most_common(MAX_NAMED)))
+                failures.append(
+                    " and ".join(f"{count} follow {name}" for name, count in leaders.most_common(MAX_NAMED))
+                )
             elif leader not in members or not self.truth.can_send(leader) or self._side(leader) != side:
-                wrong.append(f"all follow {leader}")
-        return _summary(wrong)
+                failures.append(f"all follow {leader}")
+        return _summary(failures)
 
     def _own_addresses(self, host: str) -> dict[str, str]:
-        found = {mesh: self.stage.members(host, mesh).get(host) for mesh in self.script.meshes}
+        found = {mesh: self.testbed.members(host, mesh).get(host) for mesh in self.script.meshes}
         return {mesh: address for mesh, address in found.items() if address is not None}
 
     def _same_address(self, check: e.SameAddress) -> str:
-        """A host that has left a mesh, or has only just come back, needs no address there."""
-        wrong, compared = [], 0
+        """A host that has left a mesh, or has only just restarted, need not have an address there."""
+        failures, compared = [], 0
         for host in filter(self.truth.running, self.chooser.stable_hosts(check.hosts)):
             now = self._own_addresses(host)
             for mesh, before in self.addresses[host].items():
                 has = now.get(mesh, "none")
-                if host in self.truth.members[mesh] and (mesh in now or self.truth.settled(host, self.stage.now)):
+                if host in self.truth.members[mesh] and (mesh in now or self.truth.is_settled(host, self.testbed.now)):
                     compared += 1
                     if has != before:
-                        wrong.append(f"{host} had {before} in {mesh} and now has {has}")
-        return _summary(wrong) if compared else "none of these hosts is up, a member, and had an address"
+                        failures.append(f"{host} had {before} in {mesh} and now has {has}")
+        return _summary(failures) if compared else "none of these hosts is up, a member, and had an address"
 
     def _bounded(self, check: e.Bounded) -> str:
-        wrong = []
-        memory = self.stage.largest_memory()
-        deepest = self.stage.deepest_queue()
+        failures = []
+        memory = self.testbed.largest_memory()
+        deepest = self.testbed.deepest_queue()
         if deepest > check.queue:
-            wrong.append(f"{deepest} messages waited for one actor")
+            failures.append(f"{deepest} messages waited for one actor")
         if memory is not None and memory > check.memory:
-            wrong.append(f"a daemon took {memory:.0f} MiB")
-        rate, busiest = self._busiest
+            failures.append(f"a daemon took {memory:.0f} MiB")
+        rate, busiest = self._peak_rate
         if check.rate and rate > check.rate:
-            wrong.append(f"{busiest} sent {rate:.1f} messages a second")
-        return _summary(wrong)
+            failures.append(f"{busiest} sent {rate:.1f} messages a second")
+        return _summary(failures)
 
     def sample(self) -> None:
-        """Measures what hosts send. This has to be done regularly, because `bounded` is about the highest rate of the
-        whole run."""
+        """Update the peak message rate for the check `bounded`. Call this regularly."""
         if not any(isinstance(one, e.Bounded) and one.rate for _, one in self.script.actions_and_checks()):
             return
-        now, sent = self.stage.now, self.stage.sent()
+        now, sent = self.testbed.now, self.testbed.sent()
         while len(self._sent) > 1 and self._sent[1][0] <= now - e.RATE_WINDOW:
             self._sent.popleft()
         since, before = self._sent[0]
         if now > self._sent[-1][0]:
             self._sent.append((now, sent))
         if now >= since + e.RATE_WINDOW:
-            most, host = max((messages - before.get(host, (0, 0))[0], host) for host, (messages, _) in sent.items())
-            self._busiest = max(self._busiest, (most / (now - since), host))
+            peak, host = max((messages - before.get(host, (0, 0))[0], host) for host, (messages, _) in sent.items())
+            self._peak_rate = max(self._peak_rate, (peak / (now - since), host))
 
     # Packets.
 
     def pairs(self, senders: tuple[str, ...], receivers: tuple[str, ...]) -> list[Pair]:
-        """The pairs of two different hosts. If there are many, some are drawn from the seed."""
+        """All pairs of two different hosts, or a seeded random sample if there are more than `MAX_PAIRS`."""
         count = len(senders) * len(receivers)
         if count <= MAX_PAIRS * 4:
             every = [(one, other) for one in senders for other in receivers if one != other]
@@ -294,9 +302,9 @@ class Checks:
         return [(one, other) for one, other in found if one != other]
 
     def _stable_pairs(self, check: e.Check, senders: tuple[str, ...], receivers: tuple[str, ...]) -> list[Pair]:
-        """The pairs for a check. They stay the same as long as the check means the same hosts."""
-        meant, known = self._pairs.get(id(check), ((), []))
-        if meant != (senders, receivers):
+        """Like `pairs`, but a check keeps its sample for as long as it selects the same hosts."""
+        selected, known = self._pairs.get(id(check), ((), []))
+        if selected != (senders, receivers):
             known = self.pairs(senders, receivers)
             self._pairs[id(check)] = ((senders, receivers), known)
         return known
@@ -309,67 +317,71 @@ class Checks:
         return self._stable_pairs(check, senders, receivers)
 
     def _by_path(self, check: e.ByPath) -> str:
-        wrong = []
+        failures = []
         pairs = self._running_pairs(check)
-        for (sender, to), traced in zip(pairs, self.stage.traceroutes(pairs), strict=True):
-            shown = self.stage.path(sender, to)
+        for (sender, to), traced in zip(pairs, self.testbed.traceroutes(pairs), strict=True):
+            shown = self.testbed.path(sender, to)
             # Only the hosts themselves know whether a path without a relay uses UDP or TCP.
-            path = "relay" if len(traced.hosts) > 2 else "tcp" if shown == "tcp" else "direct"
+            transport = "tcp" if shown == "tcp" else "direct"
+            path = "relay" if len(traced.hosts) > 2 else transport
             if not traced.arrived:
-                wrong.append(_lost((sender, to), traced))
+                failures.append(_describe_loss((sender, to), traced))
             elif path != check.path:
-                wrong.append(f"{sender} to {to} goes by {' '.join(traced.hosts)}")
+                failures.append(f"{sender} to {to} goes by {' '.join(traced.hosts)}")
             elif shown != path:
-                wrong.append(f"{sender} to {to} is shown as {shown}")
-        return _summary(wrong) if pairs else "no two of these hosts are running"
+                failures.append(f"{sender} to {to} is shown as {shown}")
+        return _summary(failures) if pairs else "no two of these hosts are running"
 
     def _reachable(self, check: e.Reachable) -> str:
         pairs = self._running_pairs(check)
-        paths = zip(pairs, self.stage.ping_pairs(pairs), strict=True)
-        wrong = [_lost(pair, path) for pair, path in paths if not path.arrived]
-        return _summary(wrong) if pairs else "no two of these hosts are running"
+        paths = zip(pairs, self.testbed.ping_pairs(pairs), strict=True)
+        failures = [_describe_loss(pair, path) for pair, path in paths if not path.arrived]
+        return _summary(failures) if pairs else "no two of these hosts are running"
 
     def _unreachable(self, check: e.Unreachable) -> str:
         pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
-        paths = zip(pairs, self.stage.ping_pairs(pairs), strict=True)
-        wrong = [f"{one} reaches {to} by {' '.join(path.hosts)}" for (one, to), path in paths if path.arrived]
-        return _summary(wrong) if pairs else NO_MATCHING_HOST
+        paths = zip(pairs, self.testbed.ping_pairs(pairs), strict=True)
+        failures = [f"{one} reaches {to} by {' '.join(path.hosts)}" for (one, to), path in paths if path.arrived]
+        return _summary(failures) if pairs else NO_MATCHING_HOST
 
-    def _shares(self, check: e.SharesWithin) -> str:
+    def _load_is_balanced(self, check: e.SharesWithin) -> str:
         over = [host for host in self.chooser.stable_hosts(check.over) if self.truth.running(host)]
         pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
         passed: Counter[str] = Counter(dict.fromkeys(over, 0))
         senders = set()
-        for path in self.stage.traceroutes(pairs):
+        for path in self.testbed.traceroutes(pairs):
             senders.add(path.hosts[0])
             passed.update(host for host in path.hosts[1:-1] if host in passed)
         mean = sum(passed.values()) / max(1, len(over))
         if not mean:
             return "no packet passes any of them"
-        busiest, most = passed.most_common(1)[0]
-        # A host sends everything that leaves its mesh by one path. So it is the senders that are distributed, not the
-        # packets.
-        chance = max_bin_load(len(senders), len(over)) * len(over) / len(senders)
-        return f"{busiest} has {most / mean:.2f} times the average" if most / mean > max(check.factor, chance) else ""
+        busiest, peak = passed.most_common(1)[0]
+        # A host sends all traffic that leaves its mesh over one path, so the senders are the independent draws.
+        random_factor = max_bin_load(len(senders), len(over)) * len(over) / len(senders)
+        return (
+            f"{busiest} has {peak / mean:.2f} times the average"
+            if peak / mean > max(check.factor, random_factor)
+            else ""
+        )
 
     def _leads_through(self, check: e.LeadsThrough) -> str:
         over, chosen = set(self.chooser.stable_hosts(check.over)), self.chooser.stable_hosts(check.hosts)
         senders = [sender for sender in chosen if self.truth.running(sender) and sender not in over]
-        wrong = [] if senders else ["none of the senders is up"]
-        for sender, path in zip(senders, self.stage.trace_to_prefix(senders, check.prefix), strict=True):
+        failures = [] if senders else ["none of the senders is up"]
+        for sender, path in zip(senders, self.testbed.trace_to_prefix(senders, check.prefix), strict=True):
             if not path.arrived or path.hosts[-1] not in over:
-                wrong.append(f"packets from {sender} end at {path.hosts[-1]}: {path.end}")
-        return _summary(wrong)
+                failures.append(f"packets from {sender} end at {path.hosts[-1]}: {path.end}")
+        return _summary(failures)
 
 
-def _lost(pair: Pair, path: PacketPath) -> str:
+def _describe_loss(pair: Pair, path: PacketPath) -> str:
     return f"{pair[0]} to {pair[1]}: {path.end}, by {' '.join(path.hosts)}"
 
 
-def _difference(template: str, found: frozenset[str] | set[str], right: frozenset[str] | set[str]) -> str:
-    """Describes how `found` differs from `right`. `template` is a sentence with {} for the names."""
-    parts = [f"should not {template.format(_names(found - right))}"] if found - right else []
-    parts += [f"should {template.format(_names(right - found))}"] if right - found else []
+def _difference(template: str, found: frozenset[str] | set[str], expected: frozenset[str] | set[str]) -> str:
+    """Describe how `found` differs from `expected`. `template` is a phrase with {} for the names."""
+    parts = [f"should not {template.format(_names(found - expected))}"] if found - expected else []
+    parts += [f"should {template.format(_names(expected - found))}"] if expected - found else []
     return " and ".join(parts)
 
 
@@ -379,22 +391,22 @@ def _names(hosts: Iterable[str]) -> str:
     return ", ".join(names[:MAX_NAMED]) + more
 
 
-def _summary(wrong: list[str], count: int = 0) -> str:
-    """The first few of these, in one line. `count` is the number of all, if `wrong` has only the first few."""
-    count = count or len(wrong)
+def _summary(failures: list[str], count: int = 0) -> str:
+    """Join the first few failures into one line. `count` is the total, if `failures` is already truncated."""
+    count = count or len(failures)
     more = f"; and {count - MAX_NAMED} more" if count > MAX_NAMED else ""
-    return "; ".join(wrong[:MAX_NAMED]) + more
+    return "; ".join(failures[:MAX_NAMED]) + more
 
 
-def max_bin_load(draws: int, choices: int, seldom: float = FALSE_ALARM_RATE) -> int:
-    """The most of `draws` independent draws that chance may give to the busiest of `choices` equally likely choices.
-    More than that has a probability of less than `seldom`. With few draws, only an extreme result means anything."""
+def max_bin_load(draws: int, choices: int, probability: float = FALSE_ALARM_RATE) -> int:
+    """Balls into bins: the load that the fullest of `choices` equally likely bins exceeds with a probability below
+    `seldom`, after `draws` independent draws."""
     if choices < 2:
         return draws
     outcomes = 0
     for count in range(draws, -1, -1):
-        # This is the sum over all choices. It is never less than the outcomes in which any of them gets so many.
+        # A union bound over all bins: it never underestimates the outcomes in which some bin is this full.
         outcomes += choices * comb(draws, count) * (choices - 1) ** (draws - count)
-        if outcomes / choices**draws >= seldom:
+        if outcomes / choices**draws >= probability:
             return count
     return draws

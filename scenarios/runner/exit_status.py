@@ -1,4 +1,4 @@
-"""How the commands of `smeg-scenario` end: with an exit status for scripts, and with messages for people."""
+"""Defines the exit statuses of `smeg-scenario`, and maps errors to them."""
 
 from __future__ import annotations
 
@@ -14,22 +14,22 @@ PASSED = 0
 FAILED = 1
 INVALID = 2
 UNSUPPORTED = 3
-"""This world or this machine cannot do what a script needs."""
+"""The testbed or this machine cannot do what a script needs."""
 INTERRUPTED = 130
 """As in shells: 128 plus the number of SIGINT."""
 UNSUPPORTED_CODE = "beyond-this-world"
 NO_REAL_WORLD_CODES = ("no-namespaces", "tool-missing", "no-backend")
-"""The codes of errors that mean that this machine cannot have a real world at all."""
+"""Error codes that mean that this machine cannot run the real testbed at all."""
 _WORST_FIRST = (FAILED, INVALID, UNSUPPORTED, PASSED)
 
 
 def worst(statuses: Iterable[int]) -> int:
-    """The status of several runs together. A failed run counts more than one that could not be played."""
+    """The combined status of several runs. A failure outranks a script that could not be run."""
     return min(statuses, key=_WORST_FIRST.index, default=PASSED)
 
 
 def report_error(error: LocalError) -> int:
-    """Say what is wrong and what to do about it. Returns the exit status."""
+    """Print an error and its hint. Returns the exit status for it."""
     problem = error.problem
     print_stderr(f"error: {problem.message}")
     if problem.hint:
@@ -37,13 +37,12 @@ def report_error(error: LocalError) -> int:
     return UNSUPPORTED if problem.code in (UNSUPPORTED_CODE, *NO_REAL_WORLD_CODES) else INVALID
 
 
-def print_stderr(words: str) -> None:
-    """Write a message to standard error, because standard output is for results."""
-    click.echo(words, err=True)
+def print_stderr(text: str) -> None:
+    click.echo(text, err=True)
 
 
 def run_and_exit(command: Callable[[], int]) -> NoReturn:
-    """Run a command and exit with its status. The command may be refused or interrupted."""
+    """Run a command, and exit with its status. Handles `LocalError` and Ctrl-C."""
     try:
         status = command()
     except LocalError as error:

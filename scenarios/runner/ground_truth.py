@@ -1,7 +1,6 @@
-"""Records what has really happened to the hosts of a run, by the actions of the script.
+"""Tracks the true state of hosts, links and memberships during a run: the oracle for the checks.
 
-The checks compare the views of the daemons with this. It depends only on actions and times, so it is the same in all
-worlds.
+The state follows only from the applied actions and their times, so it is the same on both testbeds.
 """
 
 from __future__ import annotations
@@ -16,11 +15,11 @@ from scenarios.script.model import Begins, Script
 from scenarios.script.verb import LastingFault, Verb
 
 SETTLING_TIME = 5.0
-"""Seconds after a host or its link came back for which others may still think the host dead."""
+"""Seconds after a host or its link has recovered for which others may still consider the host dead."""
 CLIENT_FAILOVER = 5.0
-"""Additional seconds for a client. The peers that it used may be gone, and it tries others only then."""
+"""Additional seconds for a client, which tries other peers only after its own have timed out."""
 WAKE_GRACE = 10.0
-"""Seconds after a pause for which the view of the host does not count."""
+"""Seconds after a pause for which the host's view is not checked."""
 
 
 class HostState(Enum):
@@ -30,14 +29,14 @@ class HostState(Enum):
     OFF = "off"
 
 
-_ENDED = frozenset({HostState.DOWN, HostState.OFF})
+_STOPPED = frozenset({HostState.DOWN, HostState.OFF})
 _ALIVE = frozenset({HostState.UP, HostState.PAUSED})
 _TRANSITIONS: dict[type[a.Action], tuple[frozenset[HostState], HostState]] = {
-    a.Start: (_ENDED, HostState.UP),
+    a.Start: (_STOPPED, HostState.UP),
     a.Resume: (frozenset({HostState.PAUSED}), HostState.UP),
     a.Stop: (frozenset({HostState.UP}), HostState.DOWN),
     a.Kill: (_ALIVE, HostState.DOWN),
-    a.PowerOff: (_ALIVE | _ENDED, HostState.OFF),
+    a.PowerOff: (_ALIVE | _STOPPED, HostState.OFF),
     a.Pause: (frozenset({HostState.UP}), HostState.PAUSED),
 }
 """For each action: the states in which it affects a host, and the state that follows."""
@@ -45,8 +44,8 @@ _TRANSITIONS: dict[type[a.Action], tuple[frozenset[HostState], HostState]] = {
 
 class GroundTruth:
     def __init__(self, script: Script, nodes: int, patience: float = 1.0) -> None:
-        """`patience` stretches the times for which others may still be wrong."""
-        self._settles = SETTLING_TIME * patience
+        """`patience` multiplies the grace periods in which views may be stale."""
+        self._base_settling_time = SETTLING_TIME * patience
         self._wake_grace = WAKE_GRACE * patience
         self._client_failover = CLIENT_FAILOVER * patience
         self.groups = dict(script.names(nodes))
@@ -64,29 +63,30 @@ class GroundTruth:
                 self.members[mesh].add(name)
         self.sides: dict[str, int] = {}
         """The side of each host in a partition. Empty if there is none."""
-        self.mute: set[str] = set()
+        self.outbound_blocked: set[str] = set()
         """Hosts whose outgoing messages are dropped."""
-        self._deaf: set[str] = set()
+        self._inbound_blocked: set[str] = set()
         """Hosts whose incoming messages are dropped."""
         self._cut_by: dict[type[Verb], set[str]] = {}
         """By lasting fault: the hosts whose link it cuts in both directions."""
         self._pending_stops: dict[str, bool] = {}
-        """Paused hosts that will stop as soon as they are resumed, and whether they are then started again."""
+        """Paused hosts with a pending SIGINT, and whether each restarts after it has been resumed and has stopped."""
         self.copies: dict[str, str] = {}
-        """Hosts that run with a copy of another host's state, and that other host."""
+        """By host that runs with a cloned state directory: the original host."""
         founders = script.founders(nodes).values()
-        self._certified = {
+        self._certificate_expiry = {
             name: group.certified for name, group in self.groups.items() if group.certified and name not in founders
         }
+        """By host with a short-lived certificate: its expiry, in seconds of the run."""
         self._clock_ahead: dict[str, float] = dict.fromkeys(self.hosts, 0.0)
         """By how many seconds each wall clock is ahead."""
         self._returned_at: dict[str, float] = {}
-        """When each host last came back, so that the others have to notice that it is alive."""
+        """When each host last recovered. Others need some time to notice that."""
         self._receives_since: dict[str, float] = {}
         self._resumed_at: dict[str, float] = {}
 
     def apply(self, act: ResolvedAction, now: float) -> None:
-        """Record an action that was carried out."""
+        """Record an action that the testbed has applied."""
         action = act.action
         verb = a.Resume if isinstance(action, a.Pause) and act.undo else type(action)
         if verb in _TRANSITIONS:
@@ -97,19 +97,19 @@ class GroundTruth:
                 # Hosts that were on different sides of an earlier partition may be on the same side now. Clients may be
                 # cut off from the peers that they use.
                 clients = [host for host, group in self.groups.items() if group.role == "client"]
-                self._reconnect((*self.sides, *clients), now)
+                self._mark_recovered((*self.sides, *clients), now)
                 self.sides = {host: number for number, side in enumerate(act.sides) for host in side}
             case a.Heal():
-                self._reconnect({*self.sides, *self.mute, *self._deaf}, now)
+                self._mark_recovered({*self.sides, *self.outbound_blocked, *self._inbound_blocked}, now)
                 self.sides = {}
-                self.mute.clear()
-                self._deaf.clear()
+                self.outbound_blocked.clear()
+                self._inbound_blocked.clear()
             case a.Isolate(receiving=receiving):
-                (self._deaf if receiving else self.mute).update(act.hosts)
+                (self._inbound_blocked if receiving else self.outbound_blocked).update(act.hosts)
             case LastingFault():
                 self._update_cut_links(action, act, now)
             case a.Roam() | a.NatRebind():
-                self._reconnect(act.hosts, now)
+                self._mark_recovered(act.hosts, now)
             case a.CopyState():
                 self.copies.update(dict.fromkeys(act.hosts, act.original))
             case a.Clock(jump=jump):
@@ -124,8 +124,8 @@ class GroundTruth:
                     self.ephemeral[self._mesh(mesh)].update(act.hosts)
                 self.members[self._mesh(mesh)].update(act.hosts)
                 for host in act.hosts:
-                    self._certified.pop(host, None)
-                self._reconnect(act.hosts, now)
+                    self._certificate_expiry.pop(host, None)
+                self._mark_recovered(act.hosts, now)
             case a.Leave(mesh=mesh) | a.Evict(mesh=mesh):
                 self.members[self._mesh(mesh)].difference_update(act.hosts)
 
@@ -139,32 +139,30 @@ class GroundTruth:
         elif host in self._pending_stops and verb is a.Start:
             self._pending_stops[host] = True
         elif self.host_states[host] in before:
-            again = self._pending_stops.pop(host, None)
-            if again is None or verb is not a.Resume:
-                self._set_state(host, after, now)
-                return
-            self._set_state(host, HostState.DOWN, now)
-            if again:
+            has_pending_stop = verb is a.Resume and host in self._pending_stops
+            restarts = self._pending_stops.pop(host, False)
+            self._set_state(host, HostState.DOWN if has_pending_stop else after, now)
+            if has_pending_stop and restarts:
                 self._set_state(host, HostState.UP, now)
 
     def _set_state(self, host: str, state: HostState, now: float) -> None:
         before = self.host_states[host]
         if host in self.copies and before in _ALIVE:
-            # Nobody knows which of the two was reached until now.
-            self._reconnect([self.copies[host]], now)
+            # Until now, messages may have reached either the clone or the original.
+            self._mark_recovered([self.copies[host]], now)
         if state is HostState.UP and before is not HostState.UP:
             self._returned_at[host] = now
-            # A host that was paused has to notice this, and must not think others dead because of it.
+            # A resumed host must detect its own pause, so it gets no grace period for declaring others dead.
             (self._resumed_at if before is HostState.PAUSED else self._receives_since)[host] = now
         self.host_states[host] = state
 
     def expire_certificates(self, now: float) -> None:
-        """End the membership of hosts whose certificates have expired by all clocks. While the clocks disagree, either
-        is possible."""
-        if not self._certified:
+        """End the membership of hosts whose certificates have expired on all clocks. While the clocks disagree, both
+        outcomes are correct."""
+        if not self._certificate_expiry:
             return
-        by_all = now + min(self._clock_ahead.values())
-        expired = {host for host, term in self._certified.items() if term <= by_all}
+        slowest_clock = now + min(self._clock_ahead.values())
+        expired = {host for host, expiry in self._certificate_expiry.items() if expiry <= slowest_clock}
         for members in self.members.values():
             members -= expired
 
@@ -173,65 +171,63 @@ class GroundTruth:
         if fault.cuts_link and not act.undo:
             cut.update(act.hosts)
         else:
-            self._reconnect(cut.intersection(act.hosts), now)
+            self._mark_recovered(cut.intersection(act.hosts), now)
             cut.difference_update(act.hosts)
 
-    def _reconnect(self, hosts: Iterable[str], now: float) -> None:
+    def _mark_recovered(self, hosts: Iterable[str], now: float) -> None:
         for host in hosts:
             self._returned_at[host] = self._receives_since[host] = now
 
     def running(self, host: str) -> bool:
         return self.host_states[host] is HostState.UP
 
-    def settled(self, host: str, now: float) -> bool:
-        """Whether a host has not come back in the last few seconds."""
-        return now > self._returned_at.get(host, -inf) + self._settles
+    def is_settled(self, host: str, now: float) -> bool:
+        """Whether the host's last recovery is more than the settling time ago."""
+        return now > self._returned_at.get(host, -inf) + self._base_settling_time
 
     def _settling_time(self, host: str) -> float:
-        """The seconds after its return until others know that a host is back, and it knows which of them are alive."""
-        return self._settles + (self._client_failover if self.groups[host].role == "client" else 0.0)
+        """Seconds after a recovery until others know that the host is back, and its own view is current."""
+        return self._base_settling_time + (self._client_failover if self.groups[host].role == "client" else 0.0)
 
     def can_send(self, host: str) -> bool:
-        return self.running(host) and host not in self.mute
+        return self.running(host) and host not in self.outbound_blocked
 
     def has_running_copy(self, host: str) -> bool:
-        """Whether a daemon with a copy of this host's state runs elsewhere. Then messages for one may reach the
-        other."""
+        """Whether a clone of this host is running. Messages for one of the two may then reach the other."""
         return any(one == host and self.host_states[copy] in _ALIVE for copy, one in self.copies.items())
 
     def is_cut_off(self, host: str) -> bool:
-        """Whether the link of a host is cut, at least in one direction. Then its view need not be right."""
-        return any(host in hosts for hosts in (self.mute, self._deaf, *self._cut_by.values()))
+        """Whether a host's link is cut in at least one direction, so that its view may be wrong."""
+        return any(host in hosts for hosts in (self.outbound_blocked, self._inbound_blocked, *self._cut_by.values()))
 
     def uncertain(self) -> frozenset[str]:
-        """Hosts that may be thought dead or alive: they receive nothing, or their link is down for a while."""
-        return frozenset(self._deaf.union(*self._cut_by.values()))
+        """The hosts that may be considered either dead or alive: they receive nothing, or their link is unstable."""
+        return frozenset(self._inbound_blocked.union(*self._cut_by.values()))
 
-    def are_in(self, mesh: str, hosts: tuple[str, ...]) -> bool:
+    def are_members(self, mesh: str, hosts: tuple[str, ...]) -> bool:
         """Whether all of these hosts are members of a mesh. An empty name means the first mesh."""
         return self.members[self._mesh(mesh)].issuperset(hosts)
 
-    def have_been_in(self, mesh: str, hosts: tuple[str, ...]) -> bool:
+    def any_was_member(self, mesh: str, hosts: tuple[str, ...]) -> bool:
         """Whether one of these hosts is a member, or was one until its certificate expired."""
-        return any(host in self.members[self._mesh(mesh)] or host in self._certified for host in hosts)
+        return any(host in self.members[self._mesh(mesh)] or host in self._certificate_expiry for host in hosts)
 
     def running_members(self, mesh: str) -> list[str]:
         members = self.members[mesh]
         return [host for host in self.hosts if host in members and self.running(host)]
 
-    def together(self, one: str, other: str) -> bool:
-        """Whether the two are on the same side of a partition, or there is none."""
+    def same_side(self, one: str, other: str) -> bool:
+        """Whether no partition separates the two hosts."""
         return not self.sides or self.sides.get(one, -1) == self.sides.get(other, -1)
 
     def expected_dead(self, mesh: str, host: str) -> frozenset[str]:
         """The members that a host should think dead once the mesh has settled."""
         others = self.members[mesh] - {host}
-        return frozenset(other for other in others if not self.can_send(other) or not self.together(host, other))
+        return frozenset(other for other in others if not self.can_send(other) or not self.same_side(host, other))
 
     def may_seem_dead(self, subject: str, by: str, now: float) -> bool:
-        """Whether the host `by` may think `subject` dead: because it is true, or because something has changed too
-        recently."""
-        if self.host_states[subject] is not HostState.UP or not self.together(subject, by):
+        """Whether the host `by` may consider `subject` dead, because of a current or recent fault of either."""
+        if self.host_states[subject] is not HostState.UP or not self.same_side(subject, by):
             return True
         if self.host_states[by] is not HostState.UP or self.is_cut_off(subject) or self.is_cut_off(by):
             return True
@@ -241,7 +237,6 @@ class GroundTruth:
         return just_returned or now <= self._receives_since.get(by, -inf) + self._settling_time(by)
 
     def has_valid_view(self, host: str, now: float) -> bool:
-        """Whether the view of a host should be right: it is up, its link is good, and it was not paused a
-        moment ago."""
-        sound = self.running(host) and not self.is_cut_off(host) and not self.has_running_copy(host)
-        return sound and now > self._resumed_at.get(host, -inf) + self._wake_grace
+        """Whether a host's view should be correct: it runs, is connected, has no clone, and was not just paused."""
+        is_healthy = self.running(host) and not self.is_cut_off(host) and not self.has_running_copy(host)
+        return is_healthy and now > self._resumed_at.get(host, -inf) + self._wake_grace

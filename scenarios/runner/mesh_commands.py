@@ -1,4 +1,4 @@
-"""Carries out the verbs that are commands to a daemon, such as `join` and `evict`. This is the same in both worlds."""
+"""Executes the script actions that are requests to a daemon, such as `join` and `evict`, on either testbed."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ from typing import Any, Protocol
 
 from scenarios.runner.testbed import Observer
 from scenarios.script import actions as a
+from scenarios.script.mesh_actions import AN_HOUR
 from scenarios.script.model import Script
 from scenarios.script.verb import Command
 from smeg.errors import LocalError
 
 RULES = {True: "allow: [{from: all}]", False: "allow: []"}
-"""The texts of the rules that a script gives to a mesh, by whether they allow everything."""
+"""The access rules (ACL) that the action `rules` applies, by whether they allow everything."""
 OnResult = Callable[[Mapping[str, Any] | None], None]
-"""Gets the result of a command, or None if it was refused."""
+"""Receives the result of a command, or None if the daemon refused it."""
 
 
 class Request(Protocol):
@@ -26,7 +27,7 @@ class Request(Protocol):
 
 
 class Invitations:
-    """The token of the newest invitation to each mesh, and the callbacks that wait for one that is still being made."""
+    """Keeps each mesh's newest invitation token, and defers joins while an `invite` request is pending."""
 
     def __init__(self) -> None:
         self._newest: dict[str, str] = {}
@@ -42,16 +43,16 @@ class Invitations:
         if token is not None:
             self._newest[mesh] = token
         if not self._pending[mesh]:
-            for use in self._waiting.pop(mesh, []):
-                self.use(mesh, use)
+            for callback in self._waiting.pop(mesh, []):
+                self.use(mesh, callback)
 
-    def use(self, mesh: str, use: Callable[[str], None]) -> bool:
-        """Call `use` with the newest invitation: at once, or as soon as none is pending any more. Returns False if
-        there is none and none is pending."""
+    def use(self, mesh: str, callback: Callable[[str], None]) -> bool:
+        """Call `callback` with the newest token, as soon as no request is pending. Returns False if there is neither a
+        token nor a pending request."""
         if self._pending[mesh]:
-            self._waiting.setdefault(mesh, []).append(use)
+            self._waiting.setdefault(mesh, []).append(callback)
         elif mesh in self._newest:
-            use(self._newest[mesh])
+            callback(self._newest[mesh])
         return bool(self._pending[mesh]) or mesh in self._newest
 
 
@@ -74,7 +75,7 @@ class MeshCommands:
             case a.Join():
                 join = partial(self._join, hosts)
                 if not self._invitations.use(mesh, join):
-                    self._invite(mesh, len(hosts), a.AN_HOUR, lambda token: join(token) if token else None)
+                    self._invite(mesh, len(hosts), AN_HOUR, lambda token: join(token) if token else None)
             case a.Leave():
                 for host in hosts:
                     self._request(host, "leave-mesh", mesh=mesh)
@@ -89,21 +90,21 @@ class MeshCommands:
                 self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], replace=True)
 
     def _invite(
-        self, mesh: str, uses: int, expires: float, then: Callable[[str | None], None], ephemeral: bool = False
+        self, mesh: str, uses: int, expires: float, on_token: Callable[[str | None], None], ephemeral: bool = False
     ) -> None:
-        """`then` is called with the token, or with None if the invitation was refused. Clients can use it, too."""
+        """Request a token that admits peers and clients. `on_token` receives it, or None if the request was refused."""
 
         def answered(result: Mapping[str, Any] | None) -> None:
-            then(None if result is None else result["token"])
+            on_token(None if result is None else result["token"])
 
         founder = self._founders[mesh]
         # Daemons of older releases do not know `ephemeral`.
-        more = {"ephemeral": True} if ephemeral else {}
-        self._request(founder, "invite", answered, mesh=mesh, uses=uses, role="peer", expires=round(expires), **more)
+        extra = {"ephemeral": True} if ephemeral else {}
+        self._request(founder, "invite", answered, mesh=mesh, uses=uses, role="peer", expires=round(expires), **extra)
 
     def _join(self, hosts: tuple[str, ...], token: str) -> None:
         for host in hosts:
             try:
                 self._request(host, "join-mesh", token=token)
             except LocalError as error:
-                self._observer.noticed(host, error.problem.code)
+                self._observer.report_problem(host, error.problem.code)

@@ -1,4 +1,4 @@
-"""The result of a run: a verdict for each expectation, what was done, and what was observed."""
+"""Defines the result of a run: a pass or fail verdict for each expectation, the executed events, and observations."""
 
 from __future__ import annotations
 
@@ -14,18 +14,20 @@ class Verdict:
     line: int
     """The line in the script."""
     about: str
+    """The expectation as written, such as `eventually: converged`, or the name of an event that could not be executed.
+    `held` says whether it passed."""
     held: bool
     at: float
-    """When the verdict was certain, in seconds since the meshes were formed and idle."""
+    """When the verdict was reached, in seconds since the end of setup."""
     what: str
-    """How the expectation was met, or what was wrong."""
+    """How the expectation was met, or why it failed."""
     since: float = 0.0
-    """For an expectation under `eventually`: the moment from which its time counts."""
+    """For an `eventually` expectation: when its timeout started."""
 
     @property
     def when(self) -> str:
-        """`always`, `eventually` or `at-end`. It is `run` if the run could not go on, and empty if an event was
-        impossible."""
+        """The section of the expectation: `always`, `eventually` or `at-end`. `run` if the run was aborted, and empty
+        if an event could not be executed."""
         word, colon, _ = self.about.partition(": ")
         return word if colon and word in ("always", "eventually", "at-end", "run") else ""
 
@@ -34,7 +36,6 @@ class Verdict:
 class ExecutedEvent:
     at: float
     index: int
-    """In the timeline."""
     line: int
     name: str
     hosts: tuple[str, ...]
@@ -47,10 +48,10 @@ class RunResult:
     events: tuple[ExecutedEvent, ...]
     hosts: tuple[str, ...]
     sent: Mapping[str, tuple[int, int]]
-    """The messages and bytes that each host has sent since the meshes were formed and idle."""
+    """The messages and bytes that each host has sent since the end of setup."""
     observations: Observations
     marks: tuple[str, ...]
-    """For each full second and for the end, a digest of everything that had happened by then."""
+    """A running digest of the event trace, after each full second and at the end."""
     series: TimeSeries
 
     @property
@@ -59,5 +60,5 @@ class RunResult:
 
     @property
     def trace(self) -> str:
-        """The digest of the whole run. Empty in a world where no two runs are equal."""
+        """The digest of the whole run. Empty on the real testbed, which is not deterministic."""
         return self.marks[-1] if self.marks else ""

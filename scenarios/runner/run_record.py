@@ -1,7 +1,4 @@
-"""The record of a run on disk: everything that is needed to repeat the run, and everything that was observed.
-
-It is JSON, and its form is checked when it is read.
-"""
+"""Writes and reads the JSON record of a run: the parameters needed to replay it, and everything that was observed."""
 
 from __future__ import annotations
 
@@ -32,7 +29,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """A script, and everything else that determines how it is played."""
+    """A script and the parameters of one run. `world` names the testbed, one of `WORLDS`."""
 
     script: Script
     nodes: int
@@ -46,12 +43,12 @@ class Run:
     """The file for the record of the run."""
 
     def recorded_in(self, record: Path) -> Run:
-        """The same run with a record, and with logs beside it."""
+        """A copy of this run that writes its record to this file, and daemon logs to a folder next to it."""
         return replace(self, record=record, logs=record.with_name(f"{record.stem}-logs"))
 
     @property
     def name(self) -> str:
-        """The usual name of its record, without the suffix."""
+        """The default file name of the run's record, without the suffix."""
         return f"{Path(self.script.source).stem}-{self.world}-{self.nodes}-{self.seed}"
 
     @property
@@ -68,11 +65,12 @@ class RecordedRun:
     verdicts: tuple[tuple[int, str, bool], ...]
     """The line in the script, the expectation, and whether it held."""
     marks: tuple[str, ...]
+    """The trace digest after each second of a simulated run."""
     version: str = __version__
     """The version of smegmesh that made the record."""
 
 
-def write(path: Path, run: Run, limits: Sequence[Limitation], play: RunResult) -> bool:
+def write(path: Path, run: Run, limits: Sequence[Limitation], result: RunResult) -> bool:
     """Write the record of a run, and make its folder if necessary. Returns whether it replaced a different record.
 
     Raises `LocalError`.
@@ -87,19 +85,19 @@ def write(path: Path, run: Run, limits: Sequence[Limitation], play: RunResult) -
         "seed": run.seed,
         "patience": run.patience,
         "limits": limits,
-        "held": play.held,
-        "seconds": play.seconds,
-        "verdicts": play.verdicts,
+        "held": result.held,
+        "seconds": result.seconds,
+        "verdicts": result.verdicts,
         "events": [
             {"at": event.at, "place": event.index, "line": event.line, "name": event.name, "hosts": event.hosts}
-            for event in play.events
+            for event in result.events
         ],
-        "hosts": play.hosts,
-        "sent": play.sent,
-        "seen": play.observations.record(),
-        "story": play.series.record(),
-        "trace": play.trace,
-        "marks": play.marks,
+        "hosts": result.hosts,
+        "sent": result.sent,
+        "seen": result.observations.record(),
+        "story": result.series.record(),
+        "trace": result.trace,
+        "marks": result.marks,
     }, default=tuple)  # fmt: skip
     replaces = False
     with suppress(OSError):
@@ -109,8 +107,7 @@ def write(path: Path, run: Run, limits: Sequence[Limitation], play: RunResult) -
 
 
 def write_file(path: Path, content: bytes, hint: str = "name another folder") -> None:
-    """Write a file, and make its folder if necessary. The file is written completely, or the old one stays. Raises
-    `LocalError`."""
+    """Replace a file atomically, and create its folder if necessary. Raises `LocalError`."""
     temporary = _temporary_path(path)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -126,21 +123,16 @@ def write_file(path: Path, content: bytes, hint: str = "name another folder") ->
 
 
 def _temporary_path(path: Path) -> Path:
-    """The path at which a file is written before it replaces the old one. It is in the same folder. Pipes and the like
-    are written directly."""
+    """The temporary file for an atomic write, or `path` itself if that is a pipe or a device."""
     return path if path.exists() and not path.is_file() else path.with_suffix(".new")
 
 
 def check_writable(path: Path) -> None:
-    """Check that a file can be written, before there is anything to write. Files and folders that this makes are
-    removed again.
-
-    Raises `LocalError`.
-    """
-    made: list[Path] = []
+    """Raise `LocalError` unless the file can be written. Removes the files and folders that the test creates."""
+    created: list[Path] = []
     files = (_temporary_path(path), path)
     try:
-        made += [entry for entry in (*files, *path.parents) if not entry.exists()]
+        created += [entry for entry in (*files, *path.parents) if not entry.exists()]
         path.parent.mkdir(parents=True, exist_ok=True)
         for file in files:
             with file.open("ab"):
@@ -148,9 +140,9 @@ def check_writable(path: Path) -> None:
     except OSError as error:
         raise LocalError("unwritable", f"cannot write {path}: {error.strerror}", "name another path") from error
     finally:
-        for entry in made:
+        for entry in created:
             with suppress(OSError):
-                entry.unlink() if entry in files else entry.rmdir()
+                (entry.unlink if entry in files else entry.rmdir)()
 
 
 def read(path: Path) -> RecordedRun:
@@ -168,31 +160,34 @@ def read(path: Path) -> RecordedRun:
             raise LocalError(
                 "bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORMAT_VERSION}"
             )
-        verdicts = ((_typed(v["line"], int), _typed(v["about"], str), v["held"] is True) for v in fields["verdicts"])
-        marks = tuple(_typed(mark, str) for mark in fields["marks"])
-        return RecordedRun(_origin(fields), tuple(verdicts), marks, _typed(fields["version"], str))
+        verdicts = (
+            (_require_type(v["line"], int), _require_type(v["about"], str), v["held"] is True)
+            for v in fields["verdicts"]
+        )
+        marks = tuple(_require_type(mark, str) for mark in fields["marks"])
+        return RecordedRun(_parse_run(fields), tuple(verdicts), marks, _require_type(fields["version"], str))
     except (KeyError, TypeError, ValueError) as error:
         raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
 
 
-def _origin(fields: Any) -> Run:
-    origin = Run(
-        parse(_typed(fields["script"], str), _typed(fields["source"], str)),
-        _typed(fields["nodes"], int),
-        _typed(fields["seed"], int),
-        _typed(fields["world"], str),
+def _parse_run(fields: Any) -> Run:
+    run = Run(
+        parse(_require_type(fields["script"], str), _require_type(fields["source"], str)),
+        _require_type(fields["nodes"], int),
+        _require_type(fields["seed"], int),
+        _require_type(fields["world"], str),
         float(fields["patience"]),
     )
-    if origin.world not in WORLDS:
-        raise ValueError(f"its world is {origin.world!r}, and there are {' and '.join(WORLDS)}")
-    if not MIN_NODES <= origin.nodes <= MAX_NODES:
-        raise ValueError(f"it has {origin.nodes} hosts, and a run has {MIN_NODES} to {MAX_NODES}")
-    if not 1 <= origin.patience <= 100:
-        raise ValueError(f"its patience is {origin.patience}")
-    return origin
+    if run.world not in WORLDS:
+        raise ValueError(f"its world is {run.world!r}, and there are {' and '.join(WORLDS)}")
+    if not MIN_NODES <= run.nodes <= MAX_NODES:
+        raise ValueError(f"it has {run.nodes} hosts, and a run has {MIN_NODES} to {MAX_NODES}")
+    if not 1 <= run.patience <= 100:
+        raise ValueError(f"its patience is {run.patience}")
+    return run
 
 
-def _typed(value: object, kind: type[T]) -> T:
+def _require_type(value: object, kind: type[T]) -> T:
     if not isinstance(value, kind) or isinstance(value, bool):
         raise TypeError(f"{type(value).__name__} where {'text' if kind is str else 'a number'} should be")
     return value

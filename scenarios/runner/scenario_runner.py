@@ -1,8 +1,8 @@
-"""Plays a script on a stage: carries out the timeline, and comes to a verdict for each expectation.
+"""Executes the timeline of a script on a testbed, and records a pass or fail verdict for each expectation.
 
-This is the same for every world. Time passes in steps of `STEP`. When the next event is due, `HostChooser` finds its
-hosts, and the event becomes acts in a queue: one for each turn of a host, and one with `undo` for the end of a fault.
-The stage carries out each act, and `GroundTruth` records it. `Checks.failure` says whether a check passes now.
+Time advances in steps of `STEP`. When an event is due, `HostChooser` resolves its hosts, and the event is expanded into
+queued actions: one per host if it is staggered, and one with `undo` for the end of a temporary fault. The testbed
+applies each action, and `GroundTruth` records it. `Checks.failure` evaluates the expectations.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from scenarios.runner.testbed import ResolvedAction, Testbed
 from scenarios.runner.time_series import TimeSeries
 from scenarios.script import actions as a
 from scenarios.script.expectations import CUMULATIVE_CHECKS
+from scenarios.script.mesh_actions import FOUNDER
 from scenarios.script.model import Event, Expectation, Script, When
 from scenarios.script.verb import LastingFault
 from smeg.errors import LocalError
@@ -31,102 +32,101 @@ STEP = 0.1
 CHECK_INTERVAL = 1.0
 """Seconds between two polls of the checks under `always`."""
 CONDITION_TIMEOUT = 300.0
-"""Seconds that an event waits at most for its `after`."""
+"""Seconds that an event waits for its `after` condition."""
 FINAL_GRACE = 3.0
-"""Seconds that a check still has at the end, because messages may be in flight."""
+"""Extra seconds for the checks at the end of the run, because messages may be in flight."""
 PROGRESS_INTERVAL = 10.0
-"""Seconds between two lines of progress when nothing happens."""
+"""Seconds between two progress reports while no event happens."""
 Progress = Callable[[float, str], None]
-"""Gets the time and a line of text."""
+"""Receives the time and a line of text."""
 
 
 class ScenarioRunner:
     def __init__(
         self,
         script: Script,
-        stage: Testbed,
+        testbed: Testbed,
         nodes: int,
         seed: int,
-        progress: Progress = lambda now, words: None,
+        progress: Progress = lambda now, text: None,
         patience: float = 1.0,
-        enough: Callable[[Verdict], bool] = lambda verdict: False,
+        stop_when: Callable[[Verdict], bool] = lambda verdict: False,
     ) -> None:
-        """`patience` stretches all time limits, but not the events. `enough`: whether a verdict ends the run. Then
-        expectations without a verdict get none."""
+        """`patience` multiplies all timeouts, but not the times of events. The run stops at the first verdict for which
+        `stop_when` is true, and the remaining expectations get no verdict."""
         self._script = script
-        self._ends_run = enough
+        self._stop_when = stop_when
         self._aborted = False
-        self._stage = stage
+        self._testbed = testbed
         self._report = progress
         self._patience = patience
         self._truth = GroundTruth(script, nodes, patience)
-        self._observations = Observations(self._truth, stage)
-        chooser = HostChooser(script, self._truth, stage, seed)
-        self._checks = Checks(script, self._truth, stage, self._observations, chooser, patience)
-        self._series = TimeSeries(self._truth, stage)
+        self._observations = Observations(self._truth, testbed)
+        chooser = HostChooser(script, self._truth, testbed, seed)
+        self._checks = Checks(script, self._truth, testbed, self._observations, chooser, patience)
+        self._series = TimeSeries(self._truth, testbed)
         self._upcoming = deque(enumerate(script.timeline))
         """The events that have not happened yet, each with its index in the timeline."""
         self._queue: list[tuple[float, int, ResolvedAction, int]] = []
+        """A heap of (due time, tie breaker, action, event index)."""
         self._order = count()
         self._newest_fault: dict[tuple[type[a.Action], str], int] = {}
-        """The last event of each kind of fault that ends by itself, by kind and host. The host is empty if the fault is
-        one of the whole network."""
+        """By fault type and host: the index of the latest such event. Network-wide faults have the host ""."""
         self._ends_at: dict[int, float] = {}
-        """By event: when its last part was done, or will be."""
-        self._played: list[ExecutedEvent] = []
+        """By event index: the time of its last action, not counting the undoing of a fault."""
+        self._executed: list[ExecutedEvent] = []
         self._verdicts: dict[int, Verdict] = {}
         """By index in the list of expectations."""
-        self._impossible: list[Verdict] = []
-        """Verdicts about events that could not be carried out."""
+        self._event_failures: list[Verdict] = []
+        """Failing verdicts for events that could not be executed."""
         self._last_event_ends_at = 0.0
         self._last_act_at = 0.0
         self._waits_since: float | None = None
-        """Since when the next event has been waiting for its `after`."""
+        """Since when the next event has been waiting for its `after` condition."""
         self._condition_met_at: float | None = None
-        """When that check passed."""
         self._sent_at_start: dict[str, tuple[int, int]] = {}
         """By host: messages and bytes."""
 
-    def play(self) -> RunResult:
-        """Play the whole script. Raises `LocalError` if the world itself fails."""
-        stage = self._stage
+    def run(self) -> RunResult:
+        """Run the whole script. Raises `LocalError` if the testbed or a daemon fails."""
+        testbed = self._testbed
         self._report(0.0, f"{len(self._truth.hosts)} hosts start")
-        stage.set_up(self._observations)
+        testbed.set_up(self._observations)
         self._checks.begin()
         self._series.begin()
-        self._sent_at_start = stage.sent()
+        self._sent_at_start = testbed.sent()
         self._report(0.0, "all is at rest")
         self._check_always()
         check_at, progress_at = CHECK_INTERVAL, PROGRESS_INTERVAL
         while not self._is_over():
-            stage.run(STEP)
-            self._truth.expire_certificates(stage.now)
+            testbed.run(STEP)
+            self._truth.expire_certificates(testbed.now)
             self._run_due_acts()
-            while self._upcoming and self._is_due(self._upcoming[0][1]):
+            while self._upcoming and self._poll_due(self._upcoming[0][1]):
                 self._begin_event(*self._upcoming.popleft())
-            if self._waits_since is not None and stage.now > self._waits_since + CONDITION_TIMEOUT * self._patience:
-                self._give_up()
+            if self._waits_since is not None and testbed.now > self._waits_since + CONDITION_TIMEOUT * self._patience:
+                self._abandon_timeline()
             self._check_eventually()
-            if stage.now >= check_at - STEP / 2:
+            if testbed.now >= check_at - STEP / 2:
                 check_at += CHECK_INTERVAL
                 self._check_always()
                 self._series.sample()
-            if stage.now >= progress_at:
-                progress_at = stage.now + PROGRESS_INTERVAL
-                self._report(stage.now, "")
+            if testbed.now >= progress_at:
+                progress_at = testbed.now + PROGRESS_INTERVAL
+                self._report(testbed.now, "")
         if not self._aborted:
             self._check_at_end()
         return self._finish()
 
     @property
-    def began(self) -> bool:
-        """Whether the meshes were formed and idle, so that the timeline could begin."""
+    def is_set_up(self) -> bool:
+        """Whether the meshes were formed and idle, so that the timeline has started."""
         return bool(self._sent_at_start)
 
-    def aborted(self, why: str) -> RunResult:
-        """The result of the run until the world failed. This failure is part of it."""
-        line = self._played[-1].line if self._played else 1
-        self._impossible.append(Verdict(line, "run: goes on to its end", False, round(self._stage.now, 6), why))
+    def abort(self, why: str) -> RunResult:
+        """Record that `run` failed for this reason, and return the partial result."""
+        line = self._executed[-1].line if self._executed else 1
+        self._event_failures.append(Verdict(line, "run: goes on to its end", False, round(self._testbed.now, 6), why))
         return self._finish()
 
     # The timeline.
@@ -136,10 +136,11 @@ class ScenarioRunner:
             return True
         if self._upcoming or self._queue or any(self._pending()):
             return False
-        return self._stage.now >= self._last_act_at + self._script.lasts
+        return self._testbed.now >= self._last_act_at + self._script.lasts
 
-    def _is_due(self, event: Event) -> bool:
-        now = self._stage.now
+    def _poll_due(self, event: Event) -> bool:
+        """Whether the next event is due. Evaluates its `after` condition, and records when that is first met."""
+        now = self._testbed.now
         if event.at is not None:
             return now >= event.at - STEP / 2
         if now < self._last_event_ends_at:
@@ -155,26 +156,26 @@ class ScenarioRunner:
 
     def _begin_event(self, index: int, event: Event) -> None:
         self._waits_since = self._condition_met_at = None
-        now, action = self._stage.now, event.action
+        now, action = self._testbed.now, event.action
         hosts = self._checks.chooser.hosts(action.selection) if action.selection is not None else ()
         self._report(now, f"{event.name}: {_describe(event, hosts)}")
         self._checks.chooser.subjects[index] = hosts
-        self._played.append(ExecutedEvent(round(now, 6), index, event.line, event.name, hosts))
+        self._executed.append(ExecutedEvent(round(now, 6), index, event.line, event.name, hosts))
         self._ends_at[index] = self._last_event_ends_at = now
-        turns = [(host,) for host in hosts] if action.stagger and hosts else [hosts]
-        acts = [(now + number * action.stagger, self._act(action, turn)) for number, turn in enumerate(turns)]
-        why = self._obstacle(index, event, hosts, acts[0][1])
+        batches = [(host,) for host in hosts] if action.stagger and hosts else [hosts]
+        acts = [(now + number * action.stagger, self._resolve(action, batch)) for number, batch in enumerate(batches)]
+        why = self._why_impossible(index, event, hosts, acts[0][1])
         if why:
             self._fail_event(event, why)
             return
         for at, act in acts:
-            self._plan(at, act, index)
+            self._enqueue(at, act, index)
         self._run_due_acts()
 
-    def _obstacle(self, index: int, event: Event, hosts: tuple[str, ...], act: ResolvedAction) -> str:
-        """Why an event cannot be carried out. Empty if it can."""
-        now, action = self._stage.now, event.action
-        by_founder = isinstance(action, a.Rules) and action.hosts == a.FOUNDER
+    def _why_impossible(self, index: int, event: Event, hosts: tuple[str, ...], act: ResolvedAction) -> str:
+        """The reason why an event cannot be executed. Empty if it can."""
+        now, action = self._testbed.now, event.action
+        by_founder = isinstance(action, a.Rules) and action.hosts == FOUNDER
         if not hosts and action.selection is not None and not by_founder:
             return NO_MATCHING_HOST
         late = event.at is not None and now > event.at + CHECK_INTERVAL * self._patience
@@ -191,13 +192,13 @@ class ScenarioRunner:
                 return "there is no host now that could receive packets"
             case a.Partition() if sum(bool(side) for side in act.sides) < 2:
                 return "all hosts are on one side now"
-            case a.Leave(mesh=mesh) | a.Evict(mesh=mesh) if not self._truth.have_been_in(mesh, hosts):
+            case a.Leave(mesh=mesh) | a.Evict(mesh=mesh) if not self._truth.any_was_member(mesh, hosts):
                 return "none of these hosts is a member"
-            case a.Join(mesh=mesh) if self._truth.are_in(mesh, hosts):
+            case a.Join(mesh=mesh) if self._truth.are_members(mesh, hosts):
                 return "all of these hosts are members already"
         return ""
 
-    def _act(self, action: a.Action, hosts: tuple[str, ...]) -> ResolvedAction:
+    def _resolve(self, action: a.Action, hosts: tuple[str, ...]) -> ResolvedAction:
         chooser = self._checks.chooser
         match action:
             case a.Partition(sides):
@@ -213,7 +214,7 @@ class ScenarioRunner:
                 return ResolvedAction(a.Stop(action.hosts), hosts)
         return ResolvedAction(action, hosts)
 
-    def _plan(self, at: float, act: ResolvedAction, event: int) -> None:
+    def _enqueue(self, at: float, act: ResolvedAction, event: int) -> None:
         action = self._script.timeline[event].action
         parts = [(at, act)]
         match action:
@@ -221,8 +222,7 @@ class ScenarioRunner:
                 parts.append((at + away, ResolvedAction(a.Start(hosts), act.hosts)))
             case a.Flap():
                 parts += [(at + after, replace(act, undo=is_up)) for after, is_up in _link_changes(action)]
-        # An event is over with its last part. The end of a fault does not count as one, because the fault takes effect
-        # at once.
+        # The next event waits for this one's last action. It does not wait until a temporary fault is undone.
         self._ends_at[event] = max(self._ends_at[event], parts[-1][0])
         self._last_event_ends_at = max(self._last_event_ends_at, self._ends_at[event])
         if action.duration and not isinstance(action, a.Flap):
@@ -231,126 +231,131 @@ class ScenarioRunner:
             heapq.heappush(self._queue, (when, next(self._order), part, event))
 
     def _run_due_acts(self) -> None:
-        while self._queue and self._queue[0][0] <= self._stage.now + STEP / 2:
+        while self._queue and self._queue[0][0] <= self._testbed.now + STEP / 2:
             _, _, act, event = heapq.heappop(self._queue)
-            self._do(act, event)
+            self._apply(act, event)
 
-    def _do(self, act: ResolvedAction, event: int) -> None:
-        self._last_act_at = self._stage.now
+    def _apply(self, act: ResolvedAction, event: int) -> None:
+        self._last_act_at = self._testbed.now
         if isinstance(act.action, LastingFault):
-            kind, whole = type(act.action), ("",)
+            kind, network_wide = type(act.action), ("",)
             if act.undo:
-                # A fault that began later goes on.
-                mine = [host for host in act.hosts or whole if self._newest_fault[kind, host] == event]
-                if not mine:
+                # Do not undo a newer fault of the same type.
+                owned = [host for host in act.hosts or network_wide if self._newest_fault[kind, host] == event]
+                if not owned:
                     return
-                act = replace(act, hosts=tuple(mine) if act.hosts else ())
+                act = replace(act, hosts=tuple(owned) if act.hosts else ())
             else:
-                self._newest_fault.update(dict.fromkeys([(kind, host) for host in act.hosts or whole], event))
+                self._newest_fault.update(dict.fromkeys([(kind, host) for host in act.hosts or network_wide], event))
         try:
             if not isinstance(act.action, a.Traffic):
-                self._stage.do(act)
+                self._testbed.do(act)
             elif act.undo:
-                self._stage.traffic.end(event)
+                self._testbed.traffic.end(event)
             else:
-                self._stage.traffic.begin(event, act.pairs, act.action.each)
+                self._testbed.traffic.begin(event, act.pairs, act.action.each)
         except LocalError as error:
             self._fail_event(self._script.timeline[event], error.problem.message)
             return
-        self._truth.apply(act, self._stage.now)
-        self._series.done(act, event, self._stage.now)
+        self._truth.apply(act, self._testbed.now)
+        self._series.done(act, event, self._testbed.now)
 
     def _fail_event(self, event: Event, why: str) -> None:
-        now = self._stage.now
+        now = self._testbed.now
         self._report(now, f"{event.name} is impossible: {why}")
-        self._impossible.append(Verdict(event.line, event.name, False, round(now, 6), f"this was impossible: {why}"))
+        self._event_failures.append(
+            Verdict(event.line, event.name, False, round(now, 6), f"this was impossible: {why}")
+        )
 
-    def _give_up(self) -> None:
-        """End the timeline, because the check that the next event waits for does not pass."""
+    def _abandon_timeline(self) -> None:
+        """Abandon the timeline, because the next event's `after` condition has timed out."""
         _, first = self._upcoming[0]
-        wrong = self._checks.failure(first.after) if first.after is not None else "its time did not come"
+        failure = self._checks.failure(first.after) if first.after is not None else "its time did not come"
         within = f"within {CONDITION_TIMEOUT * self._patience:g} s"
-        self._fail_event(first, f"the check under `after` did not pass {within}: {wrong}")
+        self._fail_event(first, f"the check under `after` did not pass {within}: {failure}")
         self._upcoming.clear()
         self._waits_since = None
 
     # Expectations.
 
     def _pending(self) -> Iterator[tuple[int, Expectation, int]]:
-        """The expectations under `eventually` that have no verdict yet, with the events from which their time
-        counts."""
-        for index, one in enumerate(self._script.expect):
-            if one.when is When.EVENTUALLY and index not in self._verdicts:
-                yield index, one, self._script.index_of(one.after)
+        """The undecided `eventually` expectations, each with its index and the event that starts its timeout."""
+        for index, expectation in enumerate(self._script.expect):
+            if expectation.when is When.EVENTUALLY and index not in self._verdicts:
+                yield index, expectation, self._script.index_of(expectation.after)
 
     def _check_eventually(self) -> None:
-        now = self._stage.now
-        for index, one, event in list(self._pending()):
+        now = self._testbed.now
+        for index, expectation, event in list(self._pending()):
             if event not in self._ends_at:
                 if not self._upcoming:
-                    self._record_verdict(index, one, False, "the event from which its time counts did not happen")
+                    self._record_verdict(
+                        index, expectation, False, "the event from which its time counts did not happen"
+                    )
                 continue
             since = self._ends_at[event]
             if now < since:
                 continue
-            wrong = self._checks.failure(one.check, event)
-            if not wrong:
-                self._record_verdict(index, one, True, f"after {max(0.0, now - since):.1f} s", since)
-            elif now >= since + one.within * self._patience - STEP / 2:
-                self._record_verdict(index, one, False, f"after {now - since:.1f} s: {wrong}", since)
+            failure = self._checks.failure(expectation.check, event)
+            if not failure:
+                self._record_verdict(index, expectation, True, f"after {max(0.0, now - since):.1f} s", since)
+            elif now >= since + expectation.within * self._patience - STEP / 2:
+                self._record_verdict(index, expectation, False, f"after {now - since:.1f} s: {failure}", since)
 
     def _check_always(self) -> None:
         self._checks.sample()
-        for index, one in enumerate(self._script.expect):
-            if one.when is When.ALWAYS and index not in self._verdicts:
-                wrong = self._checks.failure(one.check)
-                if wrong:
-                    self._record_verdict(index, one, False, wrong)
+        for index, expectation in enumerate(self._script.expect):
+            if expectation.when is When.ALWAYS and index not in self._verdicts:
+                failure = self._checks.failure(expectation.check)
+                if failure:
+                    self._record_verdict(index, expectation, False, failure)
 
     def _check_at_end(self) -> None:
-        left = {index: one for index, one in enumerate(self._script.expect) if index not in self._verdicts}
-        end = self._stage.now + FINAL_GRACE * self._patience - STEP / 2
-        while left:
-            wrong = {index: self._checks.failure(one.check) for index, one in left.items()}
-            late = self._stage.now >= end
-            for index in list(left):
-                if late or not wrong[index] or isinstance(left[index].check, CUMULATIVE_CHECKS):
-                    self._record_verdict(index, left.pop(index), not wrong[index], wrong[index] or "it held")
-            if left:
-                self._stage.run(STEP)
-                self._truth.expire_certificates(self._stage.now)
+        undecided = {
+            index: expectation for index, expectation in enumerate(self._script.expect) if index not in self._verdicts
+        }
+        end = self._testbed.now + FINAL_GRACE * self._patience - STEP / 2
+        while undecided:
+            failure = {index: self._checks.failure(expectation.check) for index, expectation in undecided.items()}
+            late = self._testbed.now >= end
+            for index in list(undecided):
+                if late or not failure[index] or isinstance(undecided[index].check, CUMULATIVE_CHECKS):
+                    self._record_verdict(index, undecided.pop(index), not failure[index], failure[index] or "it held")
+            if undecided:
+                self._testbed.run(STEP)
+                self._truth.expire_certificates(self._testbed.now)
 
-    def _record_verdict(self, index: int, one: Expectation, held: bool, what: str, since: float = 0.0) -> None:
-        now = self._stage.now
-        verdict = Verdict(one.line, one.about, held, round(now, 6), what, round(since, 6))
+    def _record_verdict(self, index: int, expectation: Expectation, held: bool, what: str, since: float = 0.0) -> None:
+        now = self._testbed.now
+        verdict = Verdict(expectation.line, expectation.about, held, round(now, 6), what, round(since, 6))
         self._verdicts[index] = verdict
-        self._aborted = self._aborted or self._ends_run(verdict)
+        self._aborted = self._aborted or self._stop_when(verdict)
         if not held:
-            self._report(now, f"{one.text} does not hold: {what}")
-        elif one.when is When.EVENTUALLY:
-            self._report(now, f"{one.text}: {what}")
+            self._report(now, f"{expectation.text} does not hold: {what}")
+        elif expectation.when is When.EVENTUALLY:
+            self._report(now, f"{expectation.text}: {what}")
 
     def _finish(self) -> RunResult:
         verdicts = [self._verdicts[index] for index in sorted(self._verdicts)]
         sent = {
             host: (messages - self._sent_at_start[host][0], volume - self._sent_at_start[host][1])
-            for host, (messages, volume) in self._stage.sent().items()
+            for host, (messages, volume) in self._testbed.sent().items()
         }
         self._series.end()
         return RunResult(
-            round(self._stage.now, 6),
-            (*verdicts, *self._impossible),
-            tuple(self._played),
+            round(self._testbed.now, 6),
+            (*verdicts, *self._event_failures),
+            tuple(self._executed),
             self._truth.hosts,
             sent,
             self._observations,
-            self._stage.marks(),
+            self._testbed.marks(),
             self._series,
         )
 
 
 def _link_changes(flap: a.Flap) -> Iterator[tuple[float, bool]]:
-    """The seconds after which the link changes, and whether it is up then. It is down at first, and up at the end."""
+    """Yield the offset in seconds of each link change, and whether the link comes up. It starts down, and ends up."""
     after, is_up = float(flap.down), True
     while after < flap.lasts:
         yield after, is_up

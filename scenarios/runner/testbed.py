@@ -1,7 +1,7 @@
-"""`Testbed` is the interface of the world in which a script is played: its actions and its observations.
+"""Defines `Testbed`, the interface through which the runner injects faults and observes daemons.
 
-A script can be played in two worlds. Before the run, `limits` lists what a world cannot do or observe. Hosts have the
-names that the script gives them. Times are seconds since the meshes were formed and idle.
+There is a simulated and a real implementation (`--world`). Before the run, `limits` lists what a testbed cannot do or
+observe. Hosts are identified by their names in the script. Times are seconds since the end of setup.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from scenarios.script.actions import Action
 
 @dataclass(frozen=True, slots=True)
 class ResolvedAction:
-    """An action to be carried out now, and the hosts that were chosen for it."""
+    """An action of a script, with its selectors resolved to hosts."""
 
     action: Action
     hosts: tuple[str, ...] = ()
@@ -29,20 +29,20 @@ class ResolvedAction:
     original: str = ""
     """For `copy-state`: the host to copy from."""
     undo: bool = False
-    """Whether to end the action, because its time is over."""
+    """Whether to revert the action, because its duration has elapsed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limitation:
-    """Something in a script that a world cannot do, or cannot observe."""
+    """A part of a script that a testbed cannot execute or observe."""
 
     line: int
     what: str
     why: str
     fatal: bool
-    """Whether the script is pointless without it. Otherwise only a verdict is missing."""
+    """Whether the script cannot run without it. Otherwise the run is only less exact, or a check is incomplete."""
     about: str = ""
-    """The expectation that cannot be observed completely, as its verdict names it."""
+    """The incompletely checked expectation, as in `Verdict.about`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,14 +50,14 @@ class DaemonView:
     """A daemon's view of one of its meshes."""
 
     digest: Hashable
-    """Equal for two daemons that have the same documents."""
+    """Equal for two daemons that have the same membership documents."""
     silent: frozenset[str]
     """The members that the daemon thinks dead, or whose daemons it thinks down."""
     leader: str | None
 
 
 def most_followed_leader(views: Iterable[DaemonView | None]) -> tuple[str | None, int]:
-    """The leader that most daemons follow, and their number."""
+    """The leader that most daemons follow, and the number of its followers."""
     votes = Counter(view.leader for view in views if view is not None and view.leader is not None)
     return min(votes.items(), key=lambda each: (-each[1], each[0]), default=(None, 0))
 
@@ -68,7 +68,7 @@ class PacketPath:
     """The sender, followed by each host that got the packet."""
     arrived: bool
     end: str
-    """The outcome, in words."""
+    """A description of the outcome."""
 
 
 class Observer(Protocol):
@@ -77,14 +77,14 @@ class Observer(Protocol):
     def report_liveness(
         self, host: str, mesh: str, gone: tuple[str, ...], back: tuple[str, ...], pruned: tuple[str, ...]
     ) -> None:
-        """From now on, a daemon thinks the members `gone` dead, or their daemons down, and the members `back` alive. It
-        prunes the members `pruned`."""
+        """A daemon now considers the members `gone` dead or down, and the members `back` alive. It has pruned the
+        members `pruned`."""
 
     def report_loop(self, path: tuple[str, ...]) -> None:
-        """A packet would loop."""
+        """A packet would loop along this path."""
 
-    def noticed(self, host: str, what: str) -> None:
-        """A daemon has reported a refusal or an alarm."""
+    def report_problem(self, host: str, what: str) -> None:
+        """A daemon has refused a request or reported a problem."""
 
 
 class Testbed(Protocol):
@@ -95,37 +95,36 @@ class Testbed(Protocol):
     def now(self) -> float: ...
 
     def set_up(self, observer: Observer) -> None:
-        """Make the hosts and their meshes, and wait until they are idle. That is time 0."""
+        """Create the hosts and their meshes, and wait until they are idle. That moment is time 0."""
 
     def run(self, seconds: float) -> None:
-        """Let time pass. Raises `LocalError` if a daemon fails by itself."""
+        """Advance time. Raises `LocalError` if a daemon crashes."""
 
     def do(self, act: ResolvedAction) -> None:
-        """Carry out any action but `traffic`. Raises `LocalError` if it is refused."""
+        """Apply any action except `traffic`. Raises `LocalError` if it is refused."""
 
     def close(self) -> None: ...
 
-    def seen(self, host: str, mesh: str) -> DaemonView | None:
+    def daemon_view(self, host: str, mesh: str) -> DaemonView | None:
         """A daemon's view of a mesh. None if it is not up, or not in that mesh."""
 
     def members(self, host: str, mesh: str) -> Mapping[str, str]:
-        """The addresses in the overlay of all members that a host knows, by name."""
+        """The overlay addresses of all members that a host knows, by name."""
 
     def is_member(self, host: str, mesh: str, name: str) -> bool:
         """Whether a host knows another one as a member."""
 
     def has_record(self, host: str, mesh: str, name: str) -> bool | None:
-        """Whether a host has the record of another one, member or not. None if this world cannot tell."""
+        """Whether a host stores another one's node record, member or not. None if the testbed cannot tell."""
 
     def succession(self, mesh: str) -> tuple[str, ...]:
-        """The peers of a mesh in the order in which they lead."""
+        """The peers of a mesh in the order in which they would become leader."""
 
     def relay(self, client: str) -> str | None:
         """The peer through which a client is reached, as the client itself sees it."""
 
     def ping_pairs(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
-        """The paths of packets between these pairs of hosts, all at the same time. Hosts between the ends may be left
-        out."""
+        """Ping between all these pairs concurrently. The returned paths may omit intermediate hosts."""
 
     def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """Like `ping_pairs`, but with all hosts that relay the packets."""
@@ -134,14 +133,14 @@ class Testbed(Protocol):
         """How `sender` reaches `to`, as its daemon shows it to people: `direct`, `relay`, `tcp` or `none`."""
 
     def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
-        """The paths of packets to a network behind a member, as far as this world has hosts. A packet has arrived if
-        the last host sends it out of this world."""
+        """Trace packets to an advertised prefix. A packet has arrived if the last host forwards it out of the
+        testbed."""
 
     def interfaces(self, host: str) -> int:
         """How many WireGuard interfaces a host has."""
 
     def deepest_queue(self) -> int:
-        """The most messages that ever waited for one actor."""
+        """The peak length of any actor's inbox."""
 
     def largest_memory(self) -> float | None:
         """The memory of the largest daemon in MiB. None if it cannot be measured."""
@@ -150,5 +149,5 @@ class Testbed(Protocol):
         """The messages and bytes that each host has sent so far."""
 
     def marks(self) -> tuple[str, ...]:
-        """For each full second, a digest of everything that had happened by then. Equal runs have equal digests. Empty
-        in a world where no two runs are equal."""
+        """A digest of the event trace after each full second, to compare a replay with the original. Empty if the
+        testbed is not deterministic."""

@@ -1,4 +1,4 @@
-"""Records the course of a run for its report: each change of a host's state, and a sample every second."""
+"""Records the time series of a run for its report: every state change of a host, and a sample each second."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from scenarios.runner.testbed import ResolvedAction, Testbed, most_followed_lead
 from scenarios.script import actions as a
 
 MAX_SAMPLES = 1200
-"""Samples of a run. If there are more, every second one is removed, and from then on they are taken half as often."""
+"""Above this number, pairs of samples are merged and the sampling interval doubles."""
 MAX_CHANGES = 100_000
-"""Changes of hosts that are kept, and actions that are kept. Later ones are left out."""
+"""The limit on recorded state changes, and on recorded actions. Later ones are omitted."""
 OUTSIDE = "outside"
 """The state of a host whose daemon is up, but in no mesh."""
 
@@ -27,7 +27,7 @@ class MeshSample(NamedTuple):
     least_alive: int
     median_alive: int
     most_alive: int
-    """How many members are thought alive by the members that are up."""
+    """The minimum, median and maximum, over the running members, of how many members each considers alive."""
 
 
 class Sample(NamedTuple):
@@ -43,21 +43,22 @@ class Sample(NamedTuple):
 class HostSample(NamedTuple):
     state: str
     meshes: list[int]
-    """Indexes in the list of all meshes."""
+    """Indexes into `TimeSeries.meshes`."""
     relay: str | None
 
 
 class TimeSeries:
-    def __init__(self, truth: GroundTruth, stage: Testbed) -> None:
+    def __init__(self, truth: GroundTruth, testbed: Testbed) -> None:
         self._truth = truth
-        self._stage = stage
+        self._testbed = testbed
         self.meshes = tuple(truth.members)
         self.before: dict[str, HostSample] = {}
+        """Each host at the start of the timeline. `after` has the same for its end."""
         self.after: dict[str, HostSample] = {}
         self.transitions: list[tuple[float, str, str]] = []
         """The time, a host, and its new state."""
         self.acts: list[tuple[float, int, bool]] = []
-        """The time, the index of an event, and whether it was undone then."""
+        """The applied actions, as (time, event index, whether it was an undo)."""
         self.samples: list[Sample] = []
         self._states: dict[str, str] = {}
         self._seconds_per_sample = 1
@@ -66,21 +67,21 @@ class TimeSeries:
         self._sampled_at = 0.0
 
     def begin(self) -> None:
-        """Called when the meshes are formed and idle."""
+        """Take the first sample. Call this when setup is complete."""
         self.before = {host: self._host_sample(host) for host in self._truth.hosts}
         self._states = {host: sample.state for host, sample in self.before.items()}
-        self._sent = self._stage.sent()
+        self._sent = self._testbed.sent()
         self._take_sample(0.0)
 
     def end(self) -> None:
         self.after = {host: self._host_sample(host) for host in self._truth.hosts}
 
     def done(self, act: ResolvedAction, event: int, now: float) -> None:
-        """Record an action that was carried out. `event` is the index of its event in the timeline."""
+        """Record an applied action. `event` is its index in the timeline."""
         if len(self.acts) < MAX_CHANGES:
             self.acts.append((round(now, 6), event, act.undo))
-        # Certificates expire when all clocks say so. So one clock may end the membership of hosts whose clocks jumped
-        # earlier.
+        # A certificate counts as expired once all clocks agree, so a jump of one clock can end the membership of other
+        # hosts.
         for host in self._truth.hosts if isinstance(act.action, a.Clock) else act.hosts:
             state = self._state(host)
             if state != self._states[host] and len(self.transitions) < MAX_CHANGES:
@@ -91,9 +92,10 @@ class TimeSeries:
         """Called once a second."""
         self._skipped += 1
         if self._skipped >= self._seconds_per_sample:
-            self._take_sample(self._stage.now)
+            self._take_sample(self._testbed.now)
 
     def record(self) -> dict[str, Any]:
+        """The series as JSON for the run's record, where `turns` are `transitions` and `deeds` are `acts`."""
         return {
             "meshes": self.meshes,
             "before": list(self.before.values()),
@@ -104,7 +106,7 @@ class TimeSeries:
         }
 
     def _take_sample(self, now: float) -> None:
-        sent, seconds = self._stage.sent(), now - self._sampled_at
+        sent, seconds = self._testbed.sent(), now - self._sampled_at
         messages = sum(max(0, count - self._sent[host][0]) for host, (count, _) in sent.items())
         volumes = [max(0, volume - self._sent[host][1]) for host, (_, volume) in sent.items()]
         busiest = round(max(volumes) / seconds) if seconds else 0
@@ -112,10 +114,10 @@ class TimeSeries:
         self.samples.append(Sample(round(now, 3), messages, sum(volumes), busiest, meshes))
         self._sent, self._sampled_at, self._skipped = sent, now, 0
         if len(self.samples) > MAX_SAMPLES:
-            self._thin()
+            self._downsample()
 
-    def _thin(self) -> None:
-        """Keep only the later one of every two samples, with the sums of both."""
+    def _downsample(self) -> None:
+        """Merge each pair of samples into one, at the time of the later sample."""
         first, *later = self.samples
         self.samples = [first]
         for one, other in zip(later[::2], later[1::2], strict=True):
@@ -125,9 +127,9 @@ class TimeSeries:
 
     def _mesh_sample(self, mesh: str) -> MeshSample:
         running, members = self._truth.running_members(mesh), self._truth.members[mesh]
-        views = [view for view in (self._stage.seen(host, mesh) for host in running) if view is not None]
-        opinions = Counter(view.silent for view in views)
-        alive = [len(members) - len(members & silent) for silent, count in opinions.items() for _ in range(count)]
+        views = [view for view in (self._testbed.daemon_view(host, mesh) for host in running) if view is not None]
+        dead_sets = Counter(view.silent for view in views)
+        alive = [len(members) - len(members & silent) for silent, count in dead_sets.items() for _ in range(count)]
         spread = (min(alive), median_low(alive), max(alive)) if alive else (0, 0, 0)
         return MeshSample(*most_followed_leader(views), len(members), len(running), *spread)
 
@@ -140,4 +142,4 @@ class TimeSeries:
         truth = self._truth
         meshes = [index for index, mesh in enumerate(self.meshes) if host in truth.members[mesh]]
         has_relay = truth.groups[host].role == "client" and truth.running(host)
-        return HostSample(self._state(host), meshes, self._stage.relay(host) if has_relay else None)
+        return HostSample(self._state(host), meshes, self._testbed.relay(host) if has_relay else None)

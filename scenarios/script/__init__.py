@@ -1,11 +1,10 @@
-"""The language of scripts: from YAML text to values, and back.
+"""Parses, validates and writes the YAML language of scenario scripts.
 
-A script has the event `power-off: 2 of peers`:
-
-1. `reading.py` finds the verb's class in `actions.py`. The keys that it takes follow from its fields (`tables.py`).
-2. `2 of peers` becomes a selector (`selectors.py`). Its hosts are chosen only when the event happens.
-3. `checking.py` makes sure that a group `peers` exists. All mistakes are reported together, each with its line.
-4. The result is a `Script` (`model.py`), which `writing.py` can turn into text again.
+For the event `power-off: 2 of peers`:
+1. `reading.py` finds the class of the verb `power-off` in `actions.py`. Its fields define its keys (`tables.py`).
+2. `2 of peers` becomes a selector (`selectors.py`), which is resolved to hosts only when the event happens.
+3. `checking.py` verifies that a group `peers` exists. All errors are reported together, each with its line.
+4. The result is a `Script` (`model.py`), which `writing.py` can serialise again.
 
 `actions.py` says how to add a verb.
 """

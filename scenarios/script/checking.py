@@ -1,5 +1,5 @@
-"""Finds the mistakes that involve several lines of a script: names that do not exist, groups, meshes and bridges that
-do not fit together, actions that can affect no host, and checks that can never fail or never hold."""
+"""Validates a parsed script as a whole: finds unknown names, inconsistent groups, meshes and bridges, actions that can
+affect no host, and checks that can never fail or never pass."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ GONE_OR_BACK = "an event after which hosts are gone, back or new"
 ONE_WORD_SELECTORS = ("everyone", "running", "down", "leader")
 MAX_LISTED_LINES = 3
 Report = Callable[[str, str], None]
-"""Reports a mistake: what is wrong, and what was expected."""
+"""Reports an error: what is wrong, and what was expected."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class ScriptChecker:
     """The lines of meshes and bridges, by their keys in the script: `meshes.demo`, …"""
     add_mistake: Callable[[int, str, str, str], None]
     suggest: Callable[[str, Collection[str]], str]
-    """Says what was expected instead of an unknown name: the most similar known name, or a list of all of them."""
+    """Returns the hint for an unknown name: the most similar known name, or a list of all of them."""
 
     def check(self) -> None:
         for group in self.script.hosts:
@@ -104,14 +104,14 @@ class ScriptChecker:
                     report("needs hosts outside the mesh", "hosts of a group with `begins: outside`, or some that left")
 
     def _check_condition(self, line: int, check: e.Check, earlier: list[str]) -> None:
-        """Report the mistakes in the check under `after` of an event."""
+        """Validate the `after` condition of an event."""
         report = partial(self.add_mistake, line, "after")
         self._check_names(check, earlier, report)
         if isinstance(check, e.CUMULATIVE_CHECKS):
             mistake = f"{e.WORDS[type(check)]} cannot begin to hold: it holds until it fails"
             report(mistake, "a check that can start to hold")
         if isinstance(check, e.KnownByAll) and earlier:
-            self._check_knowable(line, check, self.script.index_of(check.event) if check.event else len(earlier) - 1)
+            self._check_observable(line, check, self.script.index_of(check.event) if check.event else len(earlier) - 1)
 
     def _check_expectation(self, expectation: Expectation) -> None:
         script, check, is_eventual = self.script, expectation.check, expectation.when is When.EVENTUALLY
@@ -127,7 +127,7 @@ class ScriptChecker:
         lasts = max([0.0, *(begins for begins, _ in script.schedule())]) + script.lasts
         match check:
             case e.KnownByAll(event):
-                self._check_knowable(expectation.line, check, script.index_of(event or expectation.after))
+                self._check_observable(expectation.line, check, script.index_of(event or expectation.after))
             case e.Outage() if not script.uses(a.Traffic):
                 report("has no packets to count", "`traffic` in the timeline")
             case e.Bounded(rate=rate) if rate and lasts < e.RATE_WINDOW:
@@ -136,8 +136,8 @@ class ScriptChecker:
             case e.SharesWithin(factor=factor) if factor < 1:
                 report(f"has the factor {factor:g}", "at least 1, because the busiest never has less than the average")
 
-    def _check_knowable(self, line: int, check: e.KnownByAll, index: int) -> None:
-        """Report a `known-by-all` whose event changes nothing that the members of its mesh could know."""
+    def _check_observable(self, line: int, check: e.KnownByAll, index: int) -> None:
+        """Report a `known-by-all` whose event changes nothing that the members of its mesh could observe."""
         if index < 0:
             return
         report, event = partial(self.add_mistake, line, "known-by-all"), self.script.timeline[index]
@@ -180,7 +180,7 @@ class ScriptChecker:
         """Check that `name` is one of `events`, and that only one event has this name."""
         named = [event for event in events if event]
         lines = [str(event.line) for event in self.script.timeline if event.name == name]
-        # An event with a mistake in its verb and without `as` has an empty name. `name` may be the verb that was meant.
+        # An event with a misspelt verb and without `as` has an empty name. `name` may refer to that event.
         if name not in named and not (name in a.VERBS and "" in events):
             report(f"there is no event {name}", self.suggest(name, named) if named else "one that comes before it")
         elif name in named and len(lines) > 1:

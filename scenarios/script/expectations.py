@@ -1,6 +1,6 @@
-"""The checks of a script: everything that can be expected of a world.
+"""Defines the checks that a script can expect to hold. `scenarios/runner/checks.py` evaluates them.
 
-Like the verbs, each check is one class. `scenarios/runner/checks.py` carries the checks out.
+Each class is one check, `KnownByAll` for `known-by-all`. Its docstring and annotations appear in the JSON schema.
 """
 
 from __future__ import annotations
@@ -184,5 +184,5 @@ Check = (
 )  # fmt: skip
 CHECKS: dict[str, type[Check]] = classes_by_keyword(Check)
 CUMULATIVE_CHECKS = (NoLiveNodePruned, NoLoop, Bounded, Outage)
-"""Checks of the whole run. Once one of them has failed, it never holds again."""
+"""Checks over the whole run so far. Once one has failed, it never passes again."""
 WORDS = {kind: word for word, kind in CHECKS.items()}

@@ -1,5 +1,4 @@
-"""A scenario as plain values: its hosts, meshes, timeline and expectations. Nothing here depends on a world or on
-YAML."""
+"""Defines a parsed scenario script: its hosts, meshes, timeline and expectations, independent of YAML and testbeds."""
 
 from __future__ import annotations
 
@@ -29,8 +28,8 @@ SETTINGS = {
     "repairInterval": "repair_interval",
     "hideAfter": "hide_after",
 }
-"""Keys of the configuration that a script can set for all daemons, and the names of these settings in the actors. Their
-values are in seconds."""
+"""The configuration keys that a script can set for all daemons, with the simulator's names for them. Their values are
+in seconds."""
 MIN_NODES = 2
 MAX_NODES = 20_000
 """The smallest and the largest number of hosts in a run."""
@@ -94,9 +93,9 @@ class Event:
     name: str
     """The event's `as`, or its verb."""
     at: Seconds | None = None
-    """The time since the moment at which the meshes were formed and idle."""
+    """Seconds since the end of setup, when the meshes are formed and idle."""
     after: Check | None = None
-    """A check that must hold first. It is made after the previous event."""
+    """A condition that must hold first. It is polled once the previous event is over."""
     wait: Seconds = NO_TIME
     """How long to wait after that check holds, or after the previous event if there is no check."""
 
@@ -115,9 +114,9 @@ class Expectation:
     text: str
     """The check as it is written in the script."""
     within: Seconds = NO_TIME
-    """For an expectation under `eventually`: how long it may take."""
+    """For an `eventually` expectation: its timeout."""
     after: str = ""
-    """The event from which that time counts. Empty for the last event."""
+    """The event that starts the timeout. Empty for the last event."""
 
     @property
     def about(self) -> str:
@@ -139,7 +138,7 @@ class Script:
     timeline: tuple[Event, ...] = ()
     expect: tuple[Expectation, ...] = ()
     lasts: Seconds = DEFAULT_RUN_ON
-    """How long the run goes on after the last event, at least."""
+    """The minimum time for which the run continues after the last event."""
     source: str = field(default="", compare=False)
     """The file from which the script was read."""
     text: str = field(default="", compare=False)
@@ -156,7 +155,7 @@ class Script:
         return next((index for index, one in enumerate(self.timeline) if one.name == event), -1)
 
     def schedule(self) -> list[tuple[float, float]]:
-        """For each event the earliest times, in seconds, at which it begins and at which it is completely over."""
+        """For each event: the earliest possible start and end, in seconds."""
         found: list[tuple[float, float]] = []
         end = 0.0
         for event in self.timeline:
@@ -167,11 +166,11 @@ class Script:
         return found
 
     def mesh(self, name: str) -> str:
-        """An empty name means the first mesh."""
+        """Resolve the empty name to the first mesh."""
         return name or next(iter(self.meshes), "")
 
     def possible_groups(self, selection: Selection) -> list[Group]:
-        """The groups whose hosts a selection may mean, judged by the names in it."""
+        """The groups from which a selection may pick hosts, as far as its names tell."""
         names: set[str] = set()
         for selector in selection:
             match selector:
@@ -209,40 +208,43 @@ class Script:
 
     @property
     def has_exits(self) -> bool:
-        """Whether a host advertises a network."""
+        """Whether a host advertises a prefix, as an exit node or a subnet router."""
         return any(group.advertises for group in self.hosts)
 
     @property
     def has_processors(self) -> bool:
-        """Whether the work of simulated daemons takes time."""
+        """Whether the simulator has to model CPU time."""
         return self.uses(Throttle) or any(group.processor for group in self.hosts)
 
     @property
     def fixed(self) -> int:
-        """The number of hosts, if each group has a fixed size and so `nodes` has no effect. Otherwise 0."""
+        """The total number of hosts if every group has a fixed size, otherwise 0."""
         sizes = [group.count for group in self.hosts if isinstance(group.count, int)]
         return sum(sizes) if len(sizes) == len(self.hosts) else 0
 
     def counts(self, nodes: int) -> dict[str, int]:
         """The number of hosts in each group if there are `nodes` in all. Raises `LocalError` if the groups do not add
         up to that."""
-        counts = {group.name: _counted(group, nodes) for group in self.hosts if group.count != REST}
-        left = nodes - sum(counts.values())
+        counts = {group.name: _group_size(group, nodes) for group in self.hosts if group.count != REST}
+        remaining = nodes - sum(counts.values())
         rest_groups = [group.name for group in self.hosts if group.count == REST]
         where = f"{self.source or self.name}:{min(group.line for group in self.hosts)}: hosts"
-        if left < len(rest_groups):
-            least = sum(counts.values()) + len(rest_groups)
-            hint = f"at least --nodes {least}, or `nodes: {least}` in the script"
+        if remaining < len(rest_groups):
+            minimum = sum(counts.values()) + len(rest_groups)
+            hint = f"at least --nodes {minimum}, or `nodes: {minimum}` in the script"
             raise LocalError("too-few-nodes", f"{where}: need more than {nodes} in all", hint)
         # Percentages are rounded down, so a few hosts may be left over.
-        if not rest_groups and left >= (1 if self.fixed else len(self.hosts)):
+        if not rest_groups and remaining >= (1 if self.fixed else len(self.hosts)):
             hint = (f"--nodes {self.fixed}, or " if self.fixed else "") + "a group with `count: rest`"
-            raise LocalError("too-many-nodes", f"{where}: their counts add up to {nodes - left}, not {nodes}", hint)
+            raise LocalError(
+                "too-many-nodes", f"{where}: their counts add up to {nodes - remaining}, not {nodes}", hint
+            )
         for index, name in enumerate(rest_groups):
-            counts[name] = len(range(index, left, len(rest_groups)))
+            counts[name] = len(range(index, remaining, len(rest_groups)))
         return {group.name: counts[group.name] for group in self.hosts}
 
     def names(self, nodes: int) -> Iterator[tuple[str, Group]]:
+        """Yield the name and the group of each host."""
         counts = self.counts(nodes)
         for group in self.hosts:
             for number in range(1, counts[group.name] + 1):
@@ -253,7 +255,7 @@ def group_of(host: str) -> str:
     return host.rpartition("-")[0]
 
 
-def _counted(group: Group, nodes: int) -> int:
+def _group_size(group: Group, nodes: int) -> int:
     """The size of a group that does not depend on the sizes of other groups."""
     if isinstance(group.count, int):
         return group.count

@@ -1,4 +1,4 @@
-"""Finds the names that an action or a check refers to: those of groups, hosts, meshes and events."""
+"""Extracts the names of groups, hosts, meshes and events that an action or a check refers to, and validates hosts."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ NameKind = Literal["group or host", "group", "client", "mesh", "event"]
 
 def selectors(item: Action | Check) -> Iterator[Selector]:
     for spec, value in fields_of(item):
-        for selection in value if spec.type is Sides else [value] if spec.type is Selection else []:
-            yield from selection
+        if spec.type is Sides:
+            yield from (selector for side in value for selector in side)
+        elif spec.type is Selection:
+            yield from value
 
 
 def references(item: Action | Check, *kinds: NameKind) -> set[str]:
@@ -50,12 +52,12 @@ def _references(item: Action | Check) -> Iterator[tuple[NameKind, str]]:
 def check_hosts(script: Script, nodes: int) -> None:
     """Check that all hosts that a script names exist if there are `nodes` hosts in all. Raises `LocalError` if one does
     not."""
-    counts, wrong = script.counts(nodes), set()
+    counts, errors = script.counts(nodes), set()
     for line, item in script.actions_and_checks():
         for name in references(item, "group or host", "client") - counts.keys():
             group, _, number = name.rpartition("-")
             if int(number) > counts[group]:
-                wrong.add((line, f"there is no {name} among {counts[group]} {group} of {nodes} hosts"))
-    if wrong:
-        message = "\n".join(f"{script.source}:{line}: {words}" for line, words in sorted(wrong))
+                errors.add((line, f"there is no {name} among {counts[group]} {group} of {nodes} hosts"))
+    if errors:
+        message = "\n".join(f"{script.source}:{line}: {text}" for line, text in sorted(errors))
         raise LocalError("too-few-nodes", message, "more --nodes, or another host")

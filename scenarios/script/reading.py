@@ -1,7 +1,7 @@
-"""Reads YAML text as a script. One pass collects every mistake with its line. Then `checking` looks for mistakes that
-involve several lines.
+"""Parses YAML text into a `Script`, and collects all errors ("mistakes") with their line numbers in one pass.
 
-Only the nodes that YAML composes are used. Their scalars are text, which `values` reads.
+It walks PyYAML's node tree, so scalars stay text until `values.py` parses them. A helper that yields a single value
+yields nothing if the value is invalid. `checking.py` then validates the script as a whole.
 """
 
 from __future__ import annotations
@@ -46,23 +46,23 @@ MAX_EXPECTED = 200
 MAX_LIST = 100
 """Entries of a list that is a value."""
 SUGGESTIONS = 50
-"""Similar names that are suggested for one text. The search for a similar name is slow."""
+"""The limit on "did you mean" hints for one script, because fuzzy matching is slow."""
 _SYNTAX = 'YAML; text that holds [ ] { } * & # or ends in : needs "quotes" around it'
 NODES = 50
 
 
 class ScriptReader(YamlReader):
-    """Reads one text. `script` has everything that could be read, and `mistakes` has the mistakes with their lines."""
+    """Parses one text on construction. `script` has everything that was valid, and `mistakes` has the errors."""
 
     def __init__(self, text: str, name: str, source: str) -> None:
         super().__init__(text)
         self._source = source
         self.script: Script | None = None
-        self._named: dict[str, int] = {}
+        self._label_lines: dict[str, int] = {}
         """The events with an `as`, and their lines."""
         self._partly_read: dict[str, Any] = {}
-        """The fields that could be read of the last verb, check or group."""
-        self._suggestions = SUGGESTIONS
+        """The valid fields of the last object that `_build` has parsed."""
+        self._suggestions_left = SUGGESTIONS
         root = self._root(MAX_TEXT, _SYNTAX)
         if root is not None:
             self._script(root, name)
@@ -70,16 +70,16 @@ class ScriptReader(YamlReader):
             self.add_mistake(1, "file", "is empty", "a mapping with at least hosts and timeline or expect")
 
     def _script(self, root: MappingNode, name: str) -> None:
-        entries = self._known(root, "file", TOP_LEVEL_KEYS)
+        entries = self._known_entries(root, "file", TOP_LEVEL_KEYS)
         groups = self._hosts(entries.get("hosts"))
-        meshes = self._lists(entries.get("meshes"), "meshes", "a mesh", MAX_MESHES)
+        meshes = self._name_lists(entries.get("meshes"), "meshes", "a mesh", MAX_MESHES)
         if "meshes" not in entries:
             meshes = {"demo": (1, tuple(group.name for group in groups))}
-        bridges = self._lists(entries.get("bridges"), "bridges", "a group", MAX_GROUPS)
+        bridges = self._name_lists(entries.get("bridges"), "bridges", "a group", MAX_GROUPS)
         script = Script(
-            str(self._one(entries, "name", LABEL, name)),
-            str(self._one(entries, "about", TEXT, "")),
-            int(str(self._one(entries, "nodes", SIZE, NODES))),
+            str(self._optional(entries, "name", LABEL, name)),
+            str(self._optional(entries, "about", TEXT, "")),
+            int(str(self._optional(entries, "nodes", SIZE, NODES))),
             groups,
             {mesh: value for mesh, (_, value) in meshes.items()},
             {group: value for group, (_, value) in bridges.items()},
@@ -125,18 +125,18 @@ class ScriptReader(YamlReader):
         except ValueError as error:
             self.add_mistake(line, location, str(error), LABEL.expected)
 
-    def _lists(
-        self, entry: tuple[int, Node] | None, location: str, what: str, most: int
+    def _name_lists(
+        self, entry: tuple[int, Node] | None, location: str, what: str, limit: int
     ) -> dict[str, tuple[int, tuple[str, ...]]]:
-        """Names, each with its line and its list of names."""
+        """Parse a mapping from names to lists of names. Each list is returned with its line."""
         found: dict[str, tuple[int, tuple[str, ...]]] = {}
         if entry is None:
             return found
         entries = self._entries(entry[1], location, f"a mapping: {what}, then a list of names")
         if location == "meshes" and isinstance(entry[1], MappingNode) and not entry[1].value:
             self.add_mistake(entry[0], location, "has no mesh", "at least one, or nothing of `meshes`")
-        if len(entries) > most:
-            self.add_mistake(entry[0], location, f"has {len(entries)} entries", f"at most {most}")
+        if len(entries) > limit:
+            self.add_mistake(entry[0], location, f"has {len(entries)} entries", f"at most {limit}")
             return found
         for name, (line, node) in entries.items():
             for label in self._label(name, line, f"{location}.{shown_key(name)}"):
@@ -144,10 +144,10 @@ class ScriptReader(YamlReader):
         return found
 
     def _settings(self, entry: tuple[int, Node] | None) -> dict[str, Seconds]:
-        entries = self._known(entry[1], "settings", SETTINGS) if entry is not None else {}
+        entries = self._known_entries(entry[1], "settings", SETTINGS) if entry is not None else {}
         found = {}
         for key, (line, node) in entries.items():
-            for value in self._read(node, f"settings.{key}", DURATION):
+            for value in self._scalar(node, f"settings.{key}", DURATION):
                 if not 0.1 <= value <= 3600:
                     self.add_mistake(line, f"settings.{key}", f"is {value:g} s", "0.1 s to 1 h")
                 found[key] = value
@@ -158,36 +158,38 @@ class ScriptReader(YamlReader):
         return tuple(event for node in nodes for event in self._event(node))
 
     def _event(self, node: Node) -> Iterator[Event]:
-        line, before = line_of(node), len(self.mistakes)
-        entries = self._known(node, "timeline", [*EVENT_KEYS, *VERBS], "a mapping with one verb, like `kill: leader`")
+        line, errors_before = line_of(node), len(self.mistakes)
+        entries = self._known_entries(
+            node, "timeline", [*EVENT_KEYS, *VERBS], "a mapping with one verb, like `kill: leader`"
+        )
         found = [(verb, *entries[verb]) for verb in VERBS if verb in entries]
         verb, action = "", None
         if len(found) == 1:
             ((verb, at, value_node),) = found
             action = self._build(VERBS[verb], value_node, verb, at)
-        elif found or len(self.mistakes) == before:
+        elif found or len(self.mistakes) == errors_before:
             summary = " and ".join(verb for verb, _, _ in found) if found else "no verb"
             self.add_mistake(line, "timeline", f"has {summary} in one entry", f"one of {', '.join(VERBS)}")
-        after = self._check(entries["after"], "after") if "after" in entries else None
+        after = self._parse_check(entries["after"], "after") if "after" in entries else None
         when = self._seconds(entries, "at", 0.0) if "at" in entries else None
         wait = self._seconds(entries, "wait", 0.0)
         if when is not None and ("after" in entries or "wait" in entries):
             location = verb or "timeline"
             self.add_mistake(line, location, "has `at` and `after` or `wait`", "a time, or something that it waits for")
-        label = str(self._one(entries, "as", LABEL, ""))
-        if label in self._named:
-            message = f"is used twice, first in line {self._named[label]}"
+        label = str(self._optional(entries, "as", LABEL, ""))
+        if label in self._label_lines:
+            message = f"is used twice, first in line {self._label_lines[label]}"
             self.add_mistake(entries["as"][0], f"as {label}", message, "another name for each event")
         elif label:
-            self._named[label] = entries["as"][0]
+            self._label_lines[label] = entries["as"][0]
         if action is None:
             # Later events and checks may refer to this one, so it is kept. Its action does not matter.
             yield Event(line, Heal(), label or verb)
         else:
             yield Event(line, action, label or verb, when, after, wait)
 
-    def _check(self, entry: tuple[int, Node], location: str, about: tuple[str, ...] = ()) -> Check | None:
-        """Read a check: a word, or a mapping with one check and possibly the keys in `about`."""
+    def _parse_check(self, entry: tuple[int, Node], location: str, extra_keys: tuple[str, ...] = ()) -> Check | None:
+        """Parse a check: a keyword, or a mapping with one check and possibly the `extra_keys`."""
         line, node = entry
         if isinstance(node, ScalarNode):
             if node.value not in CHECKS:
@@ -195,11 +197,11 @@ class ScriptReader(YamlReader):
                 self.add_mistake(line, location, f"{shown_key(node.value)} is not a check", expected)
                 return None
             return self._build(CHECKS[node.value], ScalarNode("", ""), node.value, line)
-        before = len(self.mistakes)
-        entries = self._known(node, location, [*about, *CHECKS], "a check, or a mapping with one")
+        errors_before = len(self.mistakes)
+        entries = self._known_entries(node, location, [*extra_keys, *CHECKS], "a check, or a mapping with one")
         found = [check for check in CHECKS if check in entries]
         if len(found) != 1:
-            if found or len(self.mistakes) == before:
+            if found or len(self.mistakes) == errors_before:
                 summary = " and ".join(found) if found else "no check"
                 self.add_mistake(line, location, f"has {summary} in one entry", f"one of {', '.join(CHECKS)}")
             return None
@@ -210,7 +212,7 @@ class ScriptReader(YamlReader):
         if entry is None:
             return ()
         found: list[Expectation] = []
-        for key, (_, node) in self._known(entry[1], "expect", [when.value for when in When]).items():
+        for key, (_, node) in self._known_entries(entry[1], "expect", [when.value for when in When]).items():
             when = When(key)
             for item in self._items(node, key, MAX_EXPECTED):
                 found += self._expectation(item, when)
@@ -218,18 +220,18 @@ class ScriptReader(YamlReader):
 
     def _expectation(self, node: Node, when: When) -> Iterator[Expectation]:
         line = line_of(node)
-        about = EVENTUALLY_KEYS if when is When.EVENTUALLY else ()
-        made = self._check((line, node), when.value, about)
+        extra_keys = EVENTUALLY_KEYS if when is When.EVENTUALLY else ()
+        parsed_value = self._parse_check((line, node), when.value, extra_keys)
         entries = self._entries(node, when.value, "") if isinstance(node, MappingNode) else {}
-        within = self._seconds(entries, "within", 0.0) if about else Seconds(0.0)
-        after = str(self._one(entries, "after", LABEL, "")) if about else ""
-        if about and "within" not in entries and made is not None:
+        within = self._seconds(entries, "within", 0.0) if extra_keys else Seconds(0.0)
+        after = str(self._optional(entries, "after", LABEL, "")) if extra_keys else ""
+        if extra_keys and "within" not in entries and parsed_value is not None:
             self.add_mistake(line, when.value, "has no `within`", "how long it may take, like `within: 5 s`")
-        if made is not None:
-            yield Expectation(line, when, made, _text(node), within, after)
+        if parsed_value is not None:
+            yield Expectation(line, when, parsed_value, _text(node), within, after)
 
-    def _known(self, node: Node, location: str, known: Collection[str], expected: str = "") -> Entries:
-        """The entries of a mapping whose keys are in `known`. Other keys are mistakes."""
+    def _known_entries(self, node: Node, location: str, known: Collection[str], expected: str = "") -> Entries:
+        """The entries of a mapping whose keys are in `known`. Reports all other keys."""
         entries = self._entries(node, location, expected or f"a mapping of some of {', '.join(known)}")
         for name in [name for name in entries if name not in known]:
             line, _ = entries.pop(name)
@@ -237,76 +239,78 @@ class ScriptReader(YamlReader):
         return entries
 
     def _did_you_mean(self, name: str, known: Collection[str]) -> str:
-        self._suggestions -= 1
-        near = get_close_matches(name[:64], known, 1, 0.5) if self._suggestions >= 0 else []
-        return f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(sorted(known))}"
+        self._suggestions_left -= 1
+        matches = get_close_matches(name[:64], known, 1, 0.5) if self._suggestions_left >= 0 else []
+        return f"{DID_YOU_MEAN} {matches[0]}?" if matches else f"one of {', '.join(sorted(known))}"
 
-    def _items(self, node: Node, location: str, most: int) -> Iterator[Node]:
+    def _items(self, node: Node, location: str, limit: int) -> Iterator[Node]:
         if not isinstance(node, SequenceNode):
             self.add_mistake(line_of(node), location, f"is {shape(node)}", "a list: one `- …` a line")
             return
-        if len(node.value) > most:
-            self.add_mistake(line_of(node), location, f"has {len(node.value)} entries", f"at most {most}")
+        if len(node.value) > limit:
+            self.add_mistake(line_of(node), location, f"has {len(node.value)} entries", f"at most {limit}")
             return
         yield from node.value
 
     def _values(self, node: Node, location: str, kind: ValueType) -> tuple[Any, ...]:
         """The values in a list, or the value of a single scalar."""
         nodes = list(self._items(node, location, MAX_LIST)) if isinstance(node, SequenceNode) else [node]
-        return tuple(value for one in nodes for value in self._read(one, location, kind))
+        return tuple(value for one in nodes for value in self._scalar(one, location, kind))
 
-    def _read(self, node: Node, location: str, kind: ValueType) -> Iterator[Any]:
-        """Yields the value of a scalar. If it is wrong, yields nothing and notes the mistake."""
+    def _scalar(self, node: Node, location: str, kind: ValueType) -> Iterator[Any]:
+        """Yield the value of a scalar, or report an error."""
         if kind.prose and isinstance(node, ScalarNode):
             return self._value(node, location, kind.expected, lambda text: kind.read(node.value))
         return self._value(node, location, kind.expected, lambda text: kind.read(text or ""))
 
-    def _one(self, entries: Entries, key: str, kind: ValueType, default: object) -> object:
+    def _optional(self, entries: Entries, key: str, kind: ValueType, default: object) -> object:
         if key not in entries:
             return default
-        return next(self._read(entries[key][1], key, kind), default)
+        return next(self._scalar(entries[key][1], key, kind), default)
 
     def _seconds(self, entries: Entries, key: str, default: float) -> Seconds:
-        return Seconds(float(str(self._one(entries, key, DURATION, default))))
+        return Seconds(float(str(self._optional(entries, key, DURATION, default))))
 
-    def _spec(self, spec: FieldSpec, node: Node, location: str) -> Iterator[Any]:
-        """Yields the value of a field. If it is wrong, the mistake is noted and nothing is yielded."""
-        before = len(self.mistakes)
+    def _field(self, spec: FieldSpec, node: Node, location: str) -> Iterator[Any]:
+        """Yield the value of a field, or report an error."""
+        errors_before = len(self.mistakes)
         if spec.type is Sides:
-            made: Any = tuple(self._values(side, location, spec.kind) for side in self._items(node, location, MAX_LIST))
+            parsed_value: Any = tuple(
+                self._values(side, location, spec.kind) for side in self._items(node, location, MAX_LIST)
+            )
         elif spec.kind.many:
-            made = self._values(node, location, spec.kind)
+            parsed_value = self._values(node, location, spec.kind)
         else:
-            yield from self._read(node, location, spec.kind)
+            yield from self._scalar(node, location, spec.kind)
             return
-        if len(self.mistakes) == before:
-            yield made
+        if len(self.mistakes) == errors_before:
+            yield parsed_value
 
-    def _build(self, of: type, node: Node, location: str, line: int, /, **fixed: Any) -> Any | None:
-        """Build a verb, a check or a group from a mapping of its fields, or from the value of its first field alone. If
-        something is wrong, the mistake is noted and None is returned."""
-        before, table = len(self.mistakes), specs(of)
+    def _build(self, cls: type, node: Node, location: str, line: int, /, **fixed: Any) -> Any | None:
+        """Build a verb, a check or a group from a mapping of its fields, or from the value of its first field alone.
+        Returns None after reporting an error."""
+        errors_before, table = len(self.mistakes), specs(cls)
         arguments = dict(fixed)
         if isinstance(node, MappingNode):
-            entries = self._known(node, location, [spec.key for spec in table])
+            entries = self._known_entries(node, location, [spec.key for spec in table])
             for spec in table:
                 if spec.key in entries:
-                    parsed = self._spec(spec, entries[spec.key][1], f"{location}.{spec.key}")
+                    parsed = self._field(spec, entries[spec.key][1], f"{location}.{spec.key}")
                     arguments.update((spec.field, value) for value in parsed)
         elif not (isinstance(node, ScalarNode) and node.value in ("", "~", "null")):
             if not table:
                 self.add_mistake(line_of(node), location, f"has {shape(node)} after it", "nothing")
-            arguments.update((spec.field, value) for spec in table[:1] for value in self._spec(spec, node, location))
+            arguments.update((spec.field, value) for spec in table[:1] for value in self._field(spec, node, location))
         missing = [spec for spec in table if spec.required and spec.field not in arguments]
-        if missing and len(self.mistakes) == before:
+        if missing and len(self.mistakes) == errors_before:
             spec = missing[0]
             self.add_mistake(line, location, f"does not say {spec.key}", spec.kind.expected)
         self._partly_read = arguments
-        return of(**arguments) if len(self.mistakes) == before else None
+        return cls(**arguments) if len(self.mistakes) == errors_before else None
 
 
 def _text(node: Node) -> str:
-    """The text of a node on one line, for people."""
+    """The text of a node on one line, for messages."""
     match node:
         case ScalarNode():
             return str(node.value)
@@ -323,12 +327,12 @@ def parse(text: str, source: str) -> Script:
     Raises `LocalError` (`bad-script`). Its message has one line for each mistake: `FILE:LINE: what; expected …`.
     """
     name = nearest_name(Path(source).stem)
-    reading = read_with_diagnostics(text, lambda text: ScriptReader(text, name, source))
-    if reading.mistakes or reading.script is None:
-        message = "\n".join(f"{source}:{line}: {words}" for line, words in sorted(set(reading.mistakes)))
+    reader = read_with_diagnostics(text, lambda text: ScriptReader(text, name, source))
+    if reader.mistakes or reader.script is None:
+        message = "\n".join(f"{source}:{line}: {error_text}" for line, error_text in sorted(set(reader.mistakes)))
         raise LocalError("bad-script", message, "correct these lines; `smeg-cli manual scenarios` lists every word")
     # Only comments can contain bytes that could not be decoded. These are replaced, because a record needs valid text.
-    return replace(reading.script, text=text.encode(errors="replace").decode())
+    return replace(reader.script, text=text.encode(errors="replace").decode())
 
 
 def read(path: Path) -> tuple[Script, str]:
@@ -336,8 +340,12 @@ def read(path: Path) -> tuple[Script, str]:
     try:
         text = decode(path.read_bytes())
     except OSError as error:
-        near = get_close_matches(path.name, [one.stem for one in library()], 1)
-        hint = f"did you mean {near[0]}?" if near else "name a file that exists, or one that `smeg-scenario list` names"
+        matches = get_close_matches(path.name, [one.stem for one in library()], 1)
+        hint = (
+            f"did you mean {matches[0]}?"
+            if matches
+            else "name a file that exists, or one that `smeg-scenario list` names"
+        )
         raise LocalError("script-unreadable", f"cannot read {path}: {error}", hint) from error
     script = parse(text, str(path))
     return script, script.text

@@ -1,5 +1,5 @@
-"""Selectors name the hosts of an event or a check: by name, by a property, or drawn by the seed.
-`scenarios/runner/host_chooser.py` finds these hosts."""
+"""Defines and parses the selectors by which a script picks hosts: by name, by a property, or at random.
+`scenarios/runner/host_chooser.py` resolves them during the run."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ class Next:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """`30 %`, `30 % of peers`: this share of the running hosts, drawn by the seed. It is at least one host."""
+    """`30 %`, `30 % of peers`: a random sample of this fraction of the running hosts, but at least one."""
 
     share: float
     group: str = ""
@@ -78,7 +78,7 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Some:
-    """`3 of peers`: this number of running hosts, drawn by the seed."""
+    """`3 of peers`: a random sample of this many running hosts."""
 
     count: int
     group: str
@@ -93,7 +93,7 @@ class PeerOf:
 
 @dataclass(frozen=True, slots=True)
 class BridgeBetween:
-    """`bridge between A and B`: one of the bridges between two meshes that are up, drawn by the seed."""
+    """`bridge between A and B`: a random one of the running bridges between two meshes."""
 
     one: str
     other: str
@@ -101,7 +101,7 @@ class BridgeBetween:
 
 Selector = Everyone | Rest | Running | Down | Named | Of | OfRole | Leader | Next | Part | Some | PeerOf | BridgeBetween
 Selection = NewType("Selection", tuple[Selector, ...])
-"""Several selectors. It means the union of their hosts."""
+"""The union of several selectors."""
 
 EVERYONE = Selection((Everyone(),))
 NAME = r"[a-z][a-z0-9-]{0,45}"
@@ -122,6 +122,7 @@ _FORMS: tuple[tuple[str, str, Callable[[re.Match[str]], Selector]], ...] = (
     ("of EVENT", f"of ({NAME})", lambda found: Of(found[1])),
     ("a group, or one of its hosts (peers-3)", NAME, lambda found: Named(found[0])),
 )  # fmt: skip
+"""For each syntax: its description for messages, its regular expression, and its constructor."""
 FORMS = tuple(form for form, _, _ in _FORMS)
 RESERVED = frozenset({"everyone", "rest", "running", "down", "leader", "role", "next", "peer", "bridge", "of"})
 """Words that cannot be names of groups."""
@@ -130,13 +131,13 @@ RESERVED = frozenset({"everyone", "rest", "running", "down", "leader", "role", "
 def read_selector(text: str) -> Selector:
     """Raises `ValueError`, which says what is wrong."""
     text = single_spaced(text)
-    for _, pattern, make in _FORMS:
+    for _, pattern, build in _FORMS:
         found = re.fullmatch(pattern, text)
         if found is not None:
-            made = make(found)
-            if isinstance(made, Part) and not 0 < made.share <= 1:
+            selector = build(found)
+            if isinstance(selector, Part) and not 0 < selector.share <= 1:
                 raise ValueError(f"{short_repr(text)} is no share of anything")
-            return made
+            return selector
     first = text[:40].split(" ")[0].lower()
-    near = get_close_matches(first, RESERVED, 1)
-    raise ValueError(f"{short_repr(text)} names no hosts" + (f" (did you mean {near[0]}?)" if near else ""))
+    matches = get_close_matches(first, RESERVED, 1)
+    raise ValueError(f"{short_repr(text)} names no hosts" + (f" (did you mean {matches[0]}?)" if matches else ""))

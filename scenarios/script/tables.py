@@ -1,5 +1,5 @@
-"""The keys and values that a script can have: a table for each kind of mapping. The reader and the schema follow
-from these."""
+"""Derives the keys and value types of a script's mappings from the dataclasses of verbs, checks and groups. The parser,
+the writer and the JSON schema all use these tables."""
 
 from __future__ import annotations
 
@@ -21,6 +21,8 @@ EVENTUALLY_KEYS = ("within", "after")
 
 @dataclass(frozen=True, slots=True)
 class FieldSpec:
+    """One key of a mapping. `type` is the field's Python type, `kind` parses it, and `meaning` describes it."""
+
     field: str
     type: object
     kind: ValueType
@@ -37,10 +39,10 @@ class FieldSpec:
 
 
 @cache
-def specs(of: type) -> tuple[FieldSpec, ...]:
-    """The keys of a verb, a check or a group: the fields of its class that are annotated with their meaning."""
-    hints, found = get_type_hints(of, include_extras=True), []
-    for item in fields(of):
+def specs(cls: type) -> tuple[FieldSpec, ...]:
+    """The keys of a verb, a check or a group: the fields of its class that are `Annotated` with a description."""
+    hints, found = get_type_hints(cls, include_extras=True), []
+    for item in fields(cls):
         if get_origin(hints[item.name]) is Annotated:
             hint, meaning = get_args(hints[item.name])
             kind = one_of(*get_args(hint)) if get_origin(hint) is Literal else _KINDS[hint]
@@ -54,8 +56,8 @@ def fields_of(item: object) -> list[tuple[FieldSpec, Any]]:
     return [(spec, getattr(item, spec.field)) for spec in specs(kind)]
 
 
-def _size(text: str) -> object:
-    """The size of a group: a number, a share, or `rest`."""
+def _parse_group_size(text: str) -> object:
+    """Parse the size of a group: a number, a percentage, or `rest`."""
     if text == REST:
         return text
     return share(text) if text.endswith("%") else count(text)
@@ -66,21 +68,21 @@ _KINDS: dict[object, ValueType] = {
     **KINDS,
     Begins: replace(_BEGINS, read=lambda text: Begins(_BEGINS.read(text))),
     tuple[IPv6Network, ...]: replace(KINDS[IPv6Network], many=True),
-    GroupSize: ValueType("a whole number, a percentage of all hosts, or rest", _size),
+    GroupSize: ValueType("a whole number, a percentage of all hosts, or rest", _parse_group_size),
 }
-_NO_TEXT = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\ud800-\udfff]")
+_UNPRINTABLE = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\ud800-\udfff]")
 """Control characters and surrogates. YAML can contain them as escape sequences."""
-TEXT = ValueType("text of at most 2000 characters", lambda text: _short(text, 2000), prose=True)
+TEXT = ValueType("text of at most 2000 characters", lambda text: _parse_text(text, 2000), prose=True)
 DURATION = KINDS[Seconds]
 SIZE = KINDS[Count]
 
 
-def _short(text: str, most: int) -> str:
-    if len(text) > most:
+def _parse_text(text: str, max_length: int) -> str:
+    if len(text) > max_length:
         raise ValueError(f"has {len(text)} characters")
-    if wrong := encoding_problem(text):
-        raise ValueError(wrong)
-    control = _NO_TEXT.search(text)
+    if problem := encoding_problem(text):
+        raise ValueError(problem)
+    control = _UNPRINTABLE.search(text)
     if control is not None:
         raise ValueError(f"holds U+{ord(control[0]):04X}, which nobody can read")
     return text

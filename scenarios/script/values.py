@@ -1,7 +1,6 @@
-"""The kinds of values in a script: how each is written and checked.
+"""Defines the value types of a script, such as durations and percentages, and their parsers.
 
-A parser takes the text of one YAML scalar. It raises `ValueError`, which says what is wrong. Nothing here knows keys,
-lines, or the hosts of a script.
+A parser takes the text of one YAML scalar, and raises `ValueError` with a message for the user if it is invalid.
 """
 
 from __future__ import annotations
@@ -20,10 +19,10 @@ from smeg.notation import short_repr
 
 Seconds = NewType("Seconds", float)
 Share = NewType("Share", float)
-"""A share from 0 to 1. It is written as a percentage."""
+"""A fraction from 0 to 1, written as a percentage."""
 Factor = NewType("Factor", float)
 Offset = NewType("Offset", float)
-"""In seconds, negative to go back."""
+"""A signed duration in seconds."""
 Count = NewType("Count", int)
 Mebibytes = NewType("Mebibytes", int)
 MeshName = NewType("MeshName", str)
@@ -48,7 +47,7 @@ _NUMBER = re.compile(r"[0-9]{1,9}(\.[0-9]{1,9})?")
 
 @dataclass(frozen=True, slots=True)
 class ValueType:
-    """How values of one type are written."""
+    """The syntax and the parser of one value type."""
 
     expected: str
     """A description of correct values, for messages."""
@@ -79,8 +78,8 @@ def share(text: str) -> Share:
     normalized = notation.single_spaced(text)
     digits = normalized.removesuffix("%").rstrip()
     if not normalized.endswith("%") or _NUMBER.fullmatch(digits) is None:
-        meant = f" (did you mean {normalized} %?)" if _NUMBER.fullmatch(normalized) else ""
-        raise ValueError(f"{short_repr(text)} is no percentage{meant}")
+        hint = f" (did you mean {normalized} %?)" if _NUMBER.fullmatch(normalized) else ""
+        raise ValueError(f"{short_repr(text)} is no percentage{hint}")
     if float(digits) > 100:
         raise ValueError(f"{short_repr(text)} is more than all")
     return Share(float(digits) / 100)
@@ -133,15 +132,17 @@ def prefix(text: str) -> IPv6Network:
 def one_of(*words: str) -> ValueType:
     def read(text: str) -> str:
         if text not in words:
-            near = get_close_matches(text[:64], words, 1)
-            raise ValueError(f"{short_repr(text)} is none of these" + (f" (did you mean {near[0]}?)" if near else ""))
+            matches = get_close_matches(text[:64], words, 1)
+            raise ValueError(
+                f"{short_repr(text)} is none of these" + (f" (did you mean {matches[0]}?)" if matches else "")
+            )
         return text
 
     return ValueType(f"one of {', '.join(words)}", read)
 
 
 def classes_by_keyword(union: object) -> dict[str, Any]:
-    """The classes in a union by their words in scripts: `PowerOff` by `power-off`."""
+    """The classes of a union by their keywords in scripts: `PowerOff` by `power-off`."""
     return {re.sub("(?<=.)(?=[A-Z])", "-", kind.__name__).lower(): kind for kind in get_args(union)}
 
 
@@ -163,4 +164,4 @@ KINDS: dict[object, ValueType] = {
         "a list of groups that are apart from each other, each written as hosts are", read_selector, many=True
     ),
 }
-"""The kind of value for each type of field."""
+"""The `ValueType` for each Python type of a field."""

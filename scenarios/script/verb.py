@@ -1,18 +1,27 @@
-"""The base classes of all verbs. A verb's class declares the facts that the rest of `scenarios/` needs to know about
-it. These are the facts, with their defaults; `actions.py` has the verbs.
+"""Defines the base classes of verbs, the actions in a script's timeline (`actions.py`), and their common fields.
+
+A verb overrides these attributes to tell the runner, the checks, the reports and the script generator how to treat it.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
 from scenarios.script.selectors import Selection
+from scenarios.script.values import Seconds
+
+Hosts = Annotated[Selection, "which hosts"]
+Every = Annotated[Seconds, "the time between one host and the next; 0 is all at once"]
+Lasts = Annotated[Seconds, "how long it lasts; 0 is until another event ends it"]
+LastsAlone = Annotated[Seconds, "how long it lasts; 0 is to the end of the run"]
+FOREVER = Seconds(0.0)
+AT_ONCE = Seconds(0.0)
 
 
 class Category(Enum):
-    """Decides the colour of an event in reports. The values are classes in `report.css`. A soak counts the faults."""
+    """Selects an event's colour in reports; the values are classes in `report.css`. A soak test counts the faults."""
 
     FAULT = "fault"
     REPAIR = "mend"
@@ -33,7 +42,7 @@ class VisibleChange(Enum):
 
 
 class LinkFeature(Enum):
-    """Something that the switch of the real world does to packets. Not every kernel can do each of them."""
+    """A capability that a verb needs from the switch of the real testbed. Not every kernel has all of them."""
 
     DROP = auto()
     DROP_AT_RANDOM = auto()
@@ -42,21 +51,21 @@ class LinkFeature(Enum):
 
 
 Target = Literal["peers", "clients", "isolated peer", "one side", "network", "exit", "outsider", "member", "most hosts"]
-"""The hosts that get a fault in random scripts. `scenarios/searching/random_faults.py` chooses them."""
+"""The kind of hosts that a fault hits in random scripts. `searching/random_faults.py` chooses the hosts."""
 
 
 @dataclass(frozen=True, slots=True)
 class RandomFault:
-    """A fault that random scripts may contain."""
+    """A template for a fault in random scripts."""
 
     weight: int
-    """How often it is drawn, compared with the others."""
+    """The relative probability."""
     target: Target
     lasts: tuple[float, ...]
-    """In seconds, one of which is drawn."""
+    """The possible durations in seconds."""
     events: tuple[str, ...]
-    """The events that begin and end it. HOSTS stands for its hosts, MESH for their mesh, SECONDS for its length, and
-    NAME for its first event."""
+    """The YAML of the events that begin and end the fault. The placeholders are HOSTS, MESH, SECONDS for the duration,
+    and NAME for the name of the first event."""
 
 
 class Verb:
@@ -64,9 +73,9 @@ class Verb:
     visible_change: ClassVar[VisibleChange] = VisibleChange.NONE
     needs: ClassVar[LinkFeature | None] = None
     affects_network: ClassVar[bool] = False
-    """Whether it usually affects all hosts. Then a soak counts it once, and not once for each host."""
+    """Whether it usually affects all hosts. A soak test then counts it once, and not for each host."""
 
-    # Several verbs have fields with the same name and meaning, but each in its own position.
+    # These are not base class fields, because each verb orders its fields: the first can be written without a key.
 
     @property
     def selection(self) -> Selection | None:
@@ -80,7 +89,7 @@ class Verb:
 
     @property
     def stagger(self) -> float:
-        """The field `every`: the seconds from one host to the next. 0 if all have their turn together."""
+        """The field `every`: the seconds from one host to the next. 0 for all hosts at once."""
         return getattr(self, "every", 0.0)
 
     @property
@@ -90,34 +99,34 @@ class Verb:
 
     @property
     def only_ends(self) -> bool:
-        """Whether this is no fault, but the end of earlier faults of its verb, like `loss: 0 %`."""
+        """Whether this action only reverts earlier faults of the same verb, like `loss: 0 %`."""
         return False
 
     @property
     def stays(self) -> bool:
-        """Whether its effect stays until a later event ends it."""
+        """Whether the effect persists until a later event reverts it."""
         return False
 
     def is_ended_by(self, later: Verb) -> bool:
-        """Whether a later event on the same hosts ends the effect. Reports draw a bar up to that event, and `shrink`
+        """Whether a later event on the same hosts reverts the effect. Reports draw a bar up to that event, and `shrink`
         does not remove it."""
         return type(later) is type(self) and later.only_ends
 
     def mistake(self) -> tuple[str, str] | None:
-        """The problem with the values of this verb, and the expected form. None if they are valid."""
+        """Validate the fields. Returns the error and what was expected, or None if they are valid."""
         return None
 
 
 class LastingFault(Verb):
-    """A fault with the field `lasts`. When that time is over, the world gets the same action again with `undo`. A host
-    has only one fault of each verb at a time: the last one."""
+    """A fault with the duration `lasts`, after which the testbed gets the same action again with `undo`. A newer fault
+    of the same verb replaces an older one on the same host."""
 
     in_random_scripts: ClassVar[RandomFault | None] = None
     """None if random scripts never contain it."""
 
     @property
     def cuts_link(self) -> bool:
-        """Whether no message reaches or leaves its hosts. Then the checks let others think these hosts dead."""
+        """Whether it drops all packets of its hosts. The checks then allow others to consider these hosts dead."""
         return False
 
     @property
@@ -126,7 +135,7 @@ class LastingFault(Verb):
 
 
 class Command(Verb):
-    """A command to a daemon about one mesh. `scenarios/runner/mesh_commands.py` sends it in both worlds."""
+    """A request to a daemon about one mesh. `runner/mesh_commands.py` sends it."""
 
     category = Category.OTHER
     mesh: str

@@ -1,8 +1,4 @@
-"""Writes a script as YAML text that is read as the same script. This is for scripts that were drawn or shrunk, and that
-people will read.
-
-It is the inverse of `reading`. Both use the tables in `tables`.
-"""
+"""Serialises a `Script` as readable YAML, for generated and shrunk scripts. It is the inverse of `reading.py`."""
 
 from __future__ import annotations
 
@@ -54,7 +50,7 @@ def _event(event: Event) -> dict[str, Any]:
     if event.at is not None:
         mapping["at"] = duration(event.at)
     if event.after is not None:
-        mapping["after"] = _checked(event.after)
+        mapping["after"] = _check(event.after)
     if event.wait:
         mapping["wait"] = duration(event.wait)
     mapping[verb] = _fields(event.action)
@@ -65,12 +61,12 @@ def _event(event: Event) -> dict[str, Any]:
 
 def _expectation(one: Expectation) -> Any:
     if one.when is not When.EVENTUALLY:
-        return _checked(one.check)
+        return _check(one.check)
     mapping = {e.WORDS[type(one.check)]: _fields(one.check), "within": duration(one.within)}
     return {**mapping, "after": one.after} if one.after else mapping
 
 
-def _checked(check: e.Check) -> Any:
+def _check(check: e.Check) -> Any:
     word, mapping = e.WORDS[type(check)], _fields(check)
     return word if mapping is None else {word: mapping}
 
@@ -111,7 +107,7 @@ def _value(spec: FieldSpec, value: Any) -> Any:
 
 
 def _percentage(share: float) -> str:
-    """Without an exponent, and without trailing zeros."""
+    """Format a fraction as a percentage, without an exponent or trailing zeros."""
     return f"{share * 100:.6f}".rstrip("0").rstrip(".") + " %"
 
 

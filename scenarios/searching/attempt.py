@@ -1,4 +1,4 @@
-"""Plays a script once in the simulated world. The result only says whether something failed, and what."""
+"""Runs a script once in the simulator, and classifies its failures for the soak test and the shrinker."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.errors import LocalError
 
 DEFECT_CODES = ("actor-failed", "never-at-rest", "never-formed", "daemon-ended")
-"""Codes of errors that are not the fault of the script."""
+"""Error codes that indicate a bug in the daemon, not in the script."""
 IMPOSSIBLE_EVENT = "cannot be done"
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
     failures: dict[str, str]
-    """By kind of failure: a description. A kind is a check, an actor that failed, or an event that was impossible. They
-    are in the order in which they happened."""
+    """A description by kind of failure, in chronological order. A kind names a check, a crashed actor, or an event that
+    could not be executed."""
     seconds: float = 0.0
     """The length of the run in virtual time."""
     acts: Counter[str] = field(default_factory=Counter)
@@ -36,41 +36,41 @@ class Outcome:
     """The lines in the script of all expectations that failed."""
 
 
-def attempt(run: Run, enough: Collection[str] = ()) -> Outcome:
-    """Play a script to its end, or until one of the checks in `enough` has failed. Raises `LocalError` if the simulated
-    world cannot play the script."""
+def attempt(run: Run, stop_on: Collection[str] = ()) -> Outcome:
+    """Run a script to its end, or until one of the checks in `stop_on` fails. Raises `LocalError` if the simulator does
+    not support the script."""
     script = run.script
     check_hosts(script, run.nodes)
-    stage = SimulatedTestbed(script, run.nodes, run.seed)
-    fatal = [limit for limit in stage.limits if limit.fatal]
+    testbed = SimulatedTestbed(script, run.nodes, run.seed)
+    fatal = [limit for limit in testbed.limits if limit.fatal]
     if fatal:
         hint = "leave out what is named above"
         raise LocalError(UNSUPPORTED_CODE, f"the simulated world cannot do: {fatal[0].what}", hint)
 
     def fails(verdict: Verdict) -> bool:
-        return bool(enough) and not verdict.held and _kind(script, verdict) in enough
+        return bool(stop_on) and not verdict.held and _failure_kind(script, verdict) in stop_on
 
-    # Otherwise an actor that fails would be logged with its traceback in each of hundreds of runs.
-    before = logging.root.manager.disable
+    # Otherwise a crashing actor would log its traceback in each of hundreds of runs.
+    log_threshold = logging.root.manager.disable
     logging.disable(logging.CRITICAL)
     try:
-        done = ScenarioRunner(script, stage, run.nodes, run.seed, patience=run.patience, enough=fails).play()
+        result = ScenarioRunner(script, testbed, run.nodes, run.seed, patience=run.patience, stop_when=fails).run()
     except LocalError as error:
         if error.problem.code not in DEFECT_CODES:
             raise
-        return Outcome({_defect(error): error.problem.message}, max(0.0, stage.now))
+        return Outcome({_defect_kind(error): error.problem.message}, max(0.0, testbed.now))
     finally:
-        logging.disable(before)
-        stage.close()
-    failed = sorted((verdict for verdict in done.verdicts if not verdict.held), key=lambda verdict: verdict.at)
+        logging.disable(log_threshold)
+        testbed.close()
+    failed = sorted((verdict for verdict in result.verdicts if not verdict.held), key=lambda verdict: verdict.at)
     kinds: dict[str, str] = {}
     for verdict in failed:
-        kinds.setdefault(_kind(script, verdict), f"{verdict.about}: {verdict.what}")
+        kinds.setdefault(_failure_kind(script, verdict), f"{verdict.about}: {verdict.what}")
     lines = frozenset(verdict.line for verdict in failed)
-    return Outcome(kinds, done.seconds, _actions(script, done), lines)
+    return Outcome(kinds, result.seconds, _count_actions(script, result), lines)
 
 
-def _defect(error: LocalError) -> str:
+def _defect_kind(error: LocalError) -> str:
     """The kind of a failure, without the name of the host: `heartbeat failed: ZeroDivisionError`."""
     if error.problem.code != "actor-failed":
         return error.problem.code
@@ -78,16 +78,16 @@ def _defect(error: LocalError) -> str:
     return f"{actor.split('@')[0]} failed: {how.strip().split('(')[0]}"
 
 
-def _kind(script: Script, verdict: Verdict) -> str:
-    """The kind of a failed verdict: the check, wherever it is in the script, or the event that was impossible."""
+def _failure_kind(script: Script, verdict: Verdict) -> str:
+    """The kind of a failed verdict: the keyword of its check, or the event that could not be executed."""
     checks = (one for one in script.expect if one.line == verdict.line and one.text in verdict.about)
     found = next((e.WORDS[type(one.check)] for one in checks if verdict.about.startswith(one.when.value)), None)
     return found or f"{verdict.about} {IMPOSSIBLE_EVENT}"
 
 
-def _actions(script: Script, done: RunResult) -> Counter[str]:
-    counted: Counter[str] = Counter()
-    for one in done.events:
+def _count_actions(script: Script, result: RunResult) -> Counter[str]:
+    counts: Counter[str] = Counter()
+    for one in result.events:
         action = script.timeline[one.index].action
-        counted[a.WORDS[type(action)]] += 1 if action.affects_network else max(1, len(one.hosts))
-    return counted
+        counts[a.WORDS[type(action)]] += 1 if action.affects_network else max(1, len(one.hosts))
+    return counts

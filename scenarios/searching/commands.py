@@ -1,4 +1,5 @@
-"""The commands of `smeg-scenario` that search for failures: `draw`, `shrink` and `soak`."""
+"""Implements the commands of `smeg-scenario` that search for failures: `draw` prints a random script, `soak` runs many
+of them, and `shrink` minimises a failing one."""
 
 from __future__ import annotations
 
@@ -89,13 +90,13 @@ def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) 
     else:
         hint = "name a seed with which it fails (--seed), or try more of them (--seeds)"
         raise LocalError("does-not-fail", f"{first.script.name} does not fail", hint)
-    for words in outcome.failures.values():
-        print_stderr(f"seed {run.seed}: {words}")
+    for description in outcome.failures.values():
+        print_stderr(f"seed {run.seed}: {description}")
     shrunk = Shrinker(run, outcome, attempt, tries, print_stderr).shrink()
     text = write(shrunk.run.script, header_comment(shrunk, run, path))
     run_record.write_file(path, text.encode(), "name another one by --out")
-    small = shrunk.run
-    size = f"{small.nodes} hosts, {len(small.script.timeline)} events, seed {small.seed}"
+    smallest = shrunk.run
+    size = f"{smallest.nodes} hosts, {len(smallest.script.timeline)} events, seed {smallest.seed}"
     click.echo(f"{printable_path(path)}: {size}, after {shrunk.runs} runs")
     if shrunk.exhausted:
         print_stderr(f"the limit on runs was reached: with --tries {tries * 2} the scenario may become smaller")
@@ -130,31 +131,31 @@ def soak_command(minutes: float, hours: float, seed: int, jobs: int, keep: Path 
 
 
 def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
-    account = load(keep, seed) if keep is not None else SoakState(seed, seed)
+    state = load(keep, seed) if keep is not None else SoakState(seed, seed)
     if keep is not None:
         check_writable(keep / STATE_FILE)
-    began, before = time.monotonic(), account.scripts
+    began, before = time.monotonic(), state.scripts
     if before:
-        print_stderr(f"continues with seed {account.following}: {account.hours:.1f} virtual hours so far")
+        print_stderr(f"continues with seed {state.following}: {state.hours:.1f} virtual hours so far")
     interrupted = False
     try:
-        soak(account, limits, keep, print_stderr)
+        soak(state, limits, keep, print_stderr)
     except KeyboardInterrupt:
         interrupted = True
         print_stderr("interrupted")
     took = time.monotonic() - began
-    for number, failures in account.failed.items():
-        for words in failures.values():
-            click.echo(f"{click.style('FAILS', fg='red')} drawn-{number}: {words}")
+    for number, failures in state.failed.items():
+        for description in failures.values():
+            click.echo(f"{click.style('FAILS', fg='red')} drawn-{number}: {description}")
         click.echo(f"  again: smeg-scenario draw {number} > drawn-{number}.yaml, then run it with --seed {number}")
         if keep is not None:
             click.echo(f"  shrunk: {keep / f'drawn-{number}-shrunk.yaml'}")
-    if account.unkept:
-        click.echo(f"and {account.unkept} more, which were not saved")
-    click.echo(", ".join(f"{verb} {count}" for verb, count in account.acts.items()))
+    if state.unkept:
+        click.echo(f"and {state.unkept} more, which were not saved")
+    click.echo(", ".join(f"{verb} {count}" for verb, count in state.acts.items()))
     click.echo(
-        f"{account.hours:.2f} virtual hours, {account.faults} faults, {account.scripts} scripts "
-        f"(seeds {account.first} to {account.following - 1}), {len(account.failed) + account.unkept} failed; "
-        f"{account.scripts - before} scripts in {took:.0f} s"
+        f"{state.hours:.2f} virtual hours, {state.faults} faults, {state.scripts} scripts "
+        f"(seeds {state.first} to {state.following - 1}), {len(state.failed) + state.unkept} failed; "
+        f"{state.scripts - before} scripts in {took:.0f} s"
     )
-    return INTERRUPTED if interrupted else FAILED if account.failed else PASSED
+    return INTERRUPTED if interrupted else FAILED if state.failed else PASSED

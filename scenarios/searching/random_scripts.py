@@ -1,8 +1,7 @@
-"""Draws random scripts. The same seed always gives the same script, and the expectations of every drawn script must
-hold.
+"""Generates random scripts for the soak test. A seed always gives the same script, whose expectations must all hold.
 
-A drawn script has a topology, faults that overlap (`drawn_faults`), and an end at which all faults are
-over. After that, the meshes must recover completely.
+A script has a random topology, overlapping faults (`random_faults.py`), and a final event that restarts all stopped
+hosts. After that event, the meshes must recover completely.
 """
 
 from __future__ import annotations
@@ -22,64 +21,64 @@ RECOVERY_EVENT = "mended"
 WITH_PACKET_CHECKS = 0.5
 """The share of the scripts with one mesh and without exits that also check packets. These checks cost the most."""
 RECOVERY_TIME = 25.0
-"""Seconds that the meshes have for their recovery after the end of all faults, in addition to five heartbeat
-intervals."""
+"""Seconds allowed for recovery after the last fault, in addition to five heartbeat intervals."""
 DEFAULT_INTERVAL = Seconds(5.0)
 ADVERTISED_PREFIX = IPv6Network("2001:db8:1::/48")
 Meshes = dict[str, tuple[str, ...]]
 
 
 def draw(seed: int) -> Script:
-    """The script of a seed. It depends on nothing else, and `smeg-scenario check` finds no mistake in it."""
-    chance = Random(f"{seed}/script")
-    topology = draw_topology(chance)
-    settings = _settings(chance) if chance.random() < 0.25 else {}
+    """Generate the script for a seed. It depends on nothing else, and passes `smeg-scenario check`."""
+    rng = Random(f"{seed}/script")
+    topology = draw_topology(rng)
+    settings = _settings(rng) if rng.random() < 0.25 else {}
     interval = settings.get("heartBeatInterval", DEFAULT_INTERVAL)
-    faults = FaultGenerator(chance, topology, interval)
-    for _ in range(chance.randint(1, 12)):
+    faults = FaultGenerator(rng, topology, interval)
+    for _ in range(rng.randint(1, 12)):
         faults.add_random()
     # The founder is always up, so this event has a host even if nobody is down.
     founder = next(iter(topology.founders(topology.nodes).values()))
     events = [*sorted(faults.events), (faults.quiet_at(), f"start: [{founder}, down]", RECOVERY_EVENT)]
-    packets = len(topology.meshes) > 1 or topology.has_exits or chance.random() < WITH_PACKET_CHECKS
+    packets = len(topology.meshes) > 1 or topology.has_exits or rng.random() < WITH_PACKET_CHECKS
     lines = [write(replace(topology, name=f"drawn-{seed}", settings=settings)), "timeline:"]
     lines += [f"- {{at: {at:g} s, {text}, as: {name}}}" for at, text, name in events]
-    lines += ["expect:", *_expected(topology, faults, RECOVERY_TIME + 5 * interval, packets)]
+    lines += ["expect:", *_expectation_lines(topology, faults, RECOVERY_TIME + 5 * interval, packets)]
     return parse("\n".join(lines), f"drawn-{seed}")
 
 
-def _settings(chance: Random) -> dict[str, Seconds]:
+def _settings(rng: Random) -> dict[str, Seconds]:
     return {
-        "heartBeatInterval": Seconds(chance.choice((2, 5, 10))),
-        "suspectAfter": Seconds(chance.choice((3, 4, 6))),
-        "restartGrace": Seconds(chance.choice((5, 30, 60))),
-        "repairInterval": Seconds(chance.choice((5, 10, 30))),
+        "heartBeatInterval": Seconds(rng.choice((2, 5, 10))),
+        "suspectAfter": Seconds(rng.choice((3, 4, 6))),
+        "restartGrace": Seconds(rng.choice((5, 30, 60))),
+        "repairInterval": Seconds(rng.choice((5, 10, 30))),
     }
 
 
-def _expected(topology: Script, faults: FaultGenerator, recovery: float, packets: bool) -> list[str]:
+def _expectation_lines(topology: Script, faults: FaultGenerator, recovery: float, packets: bool) -> list[str]:
+    """The YAML lines under `expect`. `packets`: whether to check the data plane too."""
     changed = {group_of(name) for name in faults.left}
     stable = [group for group in topology.hosts if group.begins is not Begins.OUTSIDE and group.name not in changed]
     names = [group.name for group in stable]
-    always = [] if faults.catastrophe else [f"no-live-node-pruned: {mesh}" for mesh in topology.meshes]
+    always = [] if faults.has_mass_outage else [f"no-live-node-pruned: {mesh}" for mesh in topology.meshes]
     always += ["no-loop: "] if len(topology.meshes) > 1 else []
-    later = [f"known-by-all: {{event: {name}, mesh: {mesh}}}, after: {name}, within: {within:g} s"
+    eventually = [f"known-by-all: {{event: {name}, mesh: {mesh}}}, after: {name}, within: {within:g} s"
              for name, mesh, within in faults.expected]  # fmt: skip
-    mended = [f"{check}: {{mesh: {mesh}}}" for mesh in topology.meshes for check in ("converged", "one-leader")]
+    after_recovery = [f"{check}: {{mesh: {mesh}}}" for mesh in topology.meshes for check in ("converged", "one-leader")]
     if packets and sum(int(group.count) for group in stable) > 1:
-        mended.append(f"reachable: {{hosts: [{', '.join(names)}], to: [{', '.join(names)}]}}")
+        after_recovery.append(f"reachable: {{hosts: [{', '.join(names)}], to: [{', '.join(names)}]}}")
         for group in stable:
             others = ", ".join(name for name in names if name != group.name)
             if group.advertises and others:
-                mended.append(
+                after_recovery.append(
                     f'leads-through: {{hosts: [{others}], prefix: "{ADVERTISED_PREFIX}", over: {group.name}}}'
                 )
-    later += [f"{check}, after: {RECOVERY_EVENT}, within: {recovery:g} s" for check in mended]
+    eventually += [f"{check}, after: {RECOVERY_EVENT}, within: {recovery:g} s" for check in after_recovery]
     at_end = ["bounded: 5000", *(f"converged: {{mesh: {mesh}}}" for mesh in topology.meshes)]
     at_end += [f"same-address: [{', '.join(names)}]"] if names else []
     at_end += [f"no-interface-left: [{', '.join(sorted(faults.left))}]"] if faults.left and packets else []
     lines = []
-    for when, checks in (("always", always), ("eventually", later), ("at-end", at_end)):
+    for when, checks in (("always", always), ("eventually", eventually), ("at-end", at_end)):
         lines += [f"  {when}:", *(f"  - {{{check}}}" for check in checks)] if checks else []
     return lines
 
@@ -94,58 +93,58 @@ def _script(groups: list[Group], meshes: Meshes | None = None, bridges: Meshes |
     return Script("drawn", "drawn at random", nodes, tuple(groups), meshes, bridges or {})
 
 
-def draw_topology(chance: Random) -> Script:
+def draw_topology(rng: Random) -> Script:
     kinds = (_flat, _bridged, _chain, _exits)
-    (kind,) = chance.choices(kinds, (10, 5, 3, 3))
-    return kind(chance)
+    (kind,) = rng.choices(kinds, (10, 5, 3, 3))
+    return kind(rng)
 
 
-def _flat(chance: Random) -> Script:
-    groups = [Group("peers", chance.randint(3, 10))]
-    if chance.random() < 0.6:
-        groups.append(_clients(chance, chance.randint(1, 4)))
-    if chance.random() < 0.3:
-        latency, loss = Seconds(chance.randint(5, 30) / 100), Share(chance.randint(0, 3) / 100)
-        groups.append(Group("far", chance.randint(1, 2), latency=latency, loss=loss))
-    if chance.random() < 0.2:
-        groups.append(Group("sleepers", chance.randint(1, 2), begins=Begins.OFF))
-    if chance.random() < 0.5:
-        groups.append(Group("guests", chance.randint(1, 3), begins=Begins.OUTSIDE))
+def _flat(rng: Random) -> Script:
+    groups = [Group("peers", rng.randint(3, 10))]
+    if rng.random() < 0.6:
+        groups.append(_clients(rng, rng.randint(1, 4)))
+    if rng.random() < 0.3:
+        latency, loss = Seconds(rng.randint(5, 30) / 100), Share(rng.randint(0, 3) / 100)
+        groups.append(Group("far", rng.randint(1, 2), latency=latency, loss=loss))
+    if rng.random() < 0.2:
+        groups.append(Group("sleepers", rng.randint(1, 2), begins=Begins.OFF))
+    if rng.random() < 0.5:
+        groups.append(Group("guests", rng.randint(1, 3), begins=Begins.OUTSIDE))
     return _script(groups)
 
 
-def _bridged(chance: Random) -> Script:
-    groups = [Group("left", chance.randint(2, 6)), Group("right", chance.randint(2, 5))]
+def _bridged(rng: Random) -> Script:
+    groups = [Group("left", rng.randint(2, 6)), Group("right", rng.randint(2, 5))]
     meshes: Meshes = {"a": ("left",), "b": ("right",)}
-    if chance.random() < 0.4:
-        groups.append(_clients(chance, chance.randint(1, 3)))
+    if rng.random() < 0.4:
+        groups.append(_clients(rng, rng.randint(1, 3)))
         meshes["a"] += ("clients",)
-    if chance.random() < 0.3:
-        groups.append(Group("guests", chance.randint(1, 2), begins=Begins.OUTSIDE))
-    groups.append(Group("edge", chance.randint(1, 3)))
+    if rng.random() < 0.3:
+        groups.append(Group("guests", rng.randint(1, 2), begins=Begins.OUTSIDE))
+    groups.append(Group("edge", rng.randint(1, 3)))
     return _script(groups, meshes, {"edge": ("a", "b")})
 
 
-def _chain(chance: Random) -> Script:
+def _chain(rng: Random) -> Script:
     """Three or four meshes in a row, or in a ring."""
-    names = "abcd"[: chance.randint(3, 4)]
-    groups = [Group(f"in-{name}", chance.randint(1, 3)) for name in names]
+    names = "abcd"[: rng.randint(3, 4)]
+    groups = [Group(f"in-{name}", rng.randint(1, 3)) for name in names]
     meshes: Meshes = {name: (f"in-{name}",) for name in names}
     pairs = list(pairwise(names))
-    if chance.random() < 0.5:
+    if rng.random() < 0.5:
         pairs.append((names[-1], names[0]))
     bridges: Meshes = {f"from-{one}-to-{other}": (one, other) for one, other in pairs}
-    groups += [Group(name, chance.randint(1, 2)) for name in bridges]
+    groups += [Group(name, rng.randint(1, 2)) for name in bridges]
     return _script(groups, meshes, bridges)
 
 
-def _exits(chance: Random) -> Script:
-    groups = [Group("peers", chance.randint(3, 6)), Group("exits", 2, advertises=(ADVERTISED_PREFIX,))]
-    if chance.random() < 0.5:
-        groups.append(_clients(chance, chance.randint(1, 2)))
+def _exits(rng: Random) -> Script:
+    groups = [Group("peers", rng.randint(3, 6)), Group("exits", 2, advertises=(ADVERTISED_PREFIX,))]
+    if rng.random() < 0.5:
+        groups.append(_clients(rng, rng.randint(1, 2)))
     return _script(groups)
 
 
-def _clients(chance: Random, count: int) -> Group:
+def _clients(rng: Random, count: int) -> Group:
     group = Group("clients", count, role="client", nat=True)
-    return replace(group, latency=Seconds(chance.randint(1, 10) / 100)) if chance.random() < 0.3 else group
+    return replace(group, latency=Seconds(rng.randint(1, 10) / 100)) if rng.random() < 0.3 else group

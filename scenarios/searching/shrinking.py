@@ -1,7 +1,7 @@
-"""Finds the smallest run that fails in the same way as a given one. It removes events by delta debugging (Zeller and
-Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002), then removes groups, meshes and hosts.
+"""Minimises a failing run. It removes events by delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating
+Failure-Inducing Input", 2002), and greedily removes groups, meshes and hosts.
 
-The function that plays a script is given by the caller. The search ends after a limited number of runs.
+The caller supplies the function that runs a script, and a limit on the number of runs.
 """
 
 from __future__ import annotations
@@ -21,8 +21,7 @@ from smeg.errors import LocalError
 from smeg.replacing import replace
 
 OTHER_SEEDS = 8
-"""Other seeds with which a smaller number of hosts is tried. With another number of hosts, the random choices are
-different."""
+"""The number of further seeds to try with fewer hosts, because another size changes all random choices."""
 Attempt = Callable[[Run, Collection[str]], Outcome]
 """Plays a run to its end, or until one of these checks has failed."""
 Progress = Callable[[str], None]
@@ -41,16 +40,16 @@ class ShrinkResult:
 
 class Shrinker:
     def __init__(
-        self, run: Run, outcome: Outcome, play: Attempt, tries: int, progress: Progress = lambda words: None
+        self, run: Run, outcome: Outcome, attempt: Attempt, tries: int, progress: Progress = lambda text: None
     ) -> None:
-        self._play = play
+        self._attempt = attempt
         self._tries = tries
         self._progress = progress
         self._runs = 0
-        self._kinds = frozenset([*outcome.failures][:1])
-        """The first failure of the original run. A smaller script must have it, too. Other failures may be consequences
-        of it, or may be independent."""
-        self._before = frozenset(outcome.failures)
+        self._target_kinds = frozenset([*outcome.failures][:1])
+        """The kind of the original run's first failure, which a candidate must reproduce. Later failures may be mere
+        consequences."""
+        self._original_kinds = frozenset(outcome.failures)
         # With fixed numbers of hosts instead of shares, the names and the random choices stay the same.
         self._best = replace(run, script=r.resized(run.script, run.script.counts(run.nodes)))
         self._outcome = outcome
@@ -67,84 +66,85 @@ class Shrinker:
         return ShrinkResult(self._best, self._outcome, self._runs, self._runs >= self._tries, interrupted)
 
     def _search(self) -> None:
-        self._try(r.only_checks(self._best.script, self._kinds, self._outcome.lines))
+        self._try_seeds(r.only_checks(self._best.script, self._target_kinds, self._outcome.lines))
         smaller = True
         # Remove hosts first. This makes each run cheaper, and does not shorten the time in which the run has to fail.
-        self._fewer_hosts()
+        self._remove_hosts()
         while smaller and self._runs < self._tries:
             before = self._best
-            self._fewer_events()
-            self._fewer_parts()
-            self._fewer_hosts()
+            self._remove_events()
+            self._remove_meshes_and_groups()
+            self._remove_hosts()
             smaller = self._best != before
-        self._smaller_seed()
+        self._minimise_seed()
 
-    def _fails(self, script: Script, seed: int) -> bool:
-        """Whether this script fails like the original one. If it does, it becomes the best one so far."""
+    def _adopt_if_failing(self, script: Script, seed: int) -> bool:
+        """Run a candidate, and make it the best one so far if it fails like the original. Returns whether it did."""
         try:
             text = write(script)
             if (text, seed) in self._tried or self._runs >= self._tries:
                 return False
             self._tried.add((text, seed))
-            read = parse(text, f"{script.name}.yaml")
-            if not r.leaves_no_new_fault(self._best.script, read):
+            parsed = parse(text, f"{script.name}.yaml")
+            if not r.leaves_no_new_fault(self._best.script, parsed):
                 return False
-            run = replace(self._best, script=read, nodes=read.nodes, seed=seed)
-            read.counts(run.nodes)
+            run = replace(self._best, script=parsed, nodes=parsed.nodes, seed=seed)
+            parsed.counts(run.nodes)  # Raises if the group sizes do not add up.
             self._runs += 1
-            outcome = self._play(run, self._kinds)
+            outcome = self._attempt(run, self._target_kinds)
         except LocalError:
             # A script that cannot be read or played is not a smaller version.
             return False
-        new = outcome.failures.keys() - self._before
-        if not self._kinds & outcome.failures.keys() or any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new):
+        new = outcome.failures.keys() - self._original_kinds
+        if not self._target_kinds & outcome.failures.keys() or any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new):
             return False
         self._best, self._outcome = run, outcome
         self._progress(
-            f"{self._runs} runs: {run.nodes} hosts, {len(read.timeline)} events, seed {seed}: "
+            f"{self._runs} runs: {run.nodes} hosts, {len(parsed.timeline)} events, seed {seed}: "
             f"{next(iter(outcome.failures))}"
         )
         return True
 
-    def _try(self, script: Script | None, others: int = 0) -> bool:
+    def _try_seeds(self, script: Script | None, other_seeds: int = 0) -> bool:
+        """Like `_adopt_if_failing`, with the current seed and then the seeds 1 to `other_seeds`."""
         if script is None:
             return False
-        seeds = dict.fromkeys([self._best.seed, *range(1, others + 1)])
-        return any(self._fails(script, seed) for seed in seeds)
+        seeds = dict.fromkeys([self._best.seed, *range(1, other_seeds + 1)])
+        return any(self._adopt_if_failing(script, seed) for seed in seeds)
 
-    def _fewer_events(self) -> None:
-        """The algorithm ddmin: remove parts of the timeline, which become smaller and smaller."""
+    def _remove_events(self) -> None:
+        """ddmin: try to remove chunks of the timeline, with decreasing chunk size."""
         parts = 2
         while (count := len(self._best.script.timeline)) and self._runs < self._tries:
             parts = min(parts, count)
-            if any(self._try(r.without_events(self._best.script, set(part))) for part in _parts(count, parts)):
+            if any(self._try_seeds(r.without_events(self._best.script, set(part))) for part in _chunks(count, parts)):
                 parts = max(2, parts - 1)
             elif parts >= count:
                 return
             else:
                 parts *= 2
 
-    def _fewer_parts(self) -> None:
+    def _remove_meshes_and_groups(self) -> None:
         for mesh in reversed(list(self._best.script.meshes)):
-            self._try(r.without_mesh(self._best.script, mesh))
+            self._try_seeds(r.without_mesh(self._best.script, mesh))
         for group in reversed(self._best.script.hosts):
             if any(group.name == one.name for one in self._best.script.hosts):
-                self._try(r.without_group(self._best.script, group.name))
+                self._try_seeds(r.without_group(self._best.script, group.name))
 
-    def _fewer_hosts(self) -> None:
+    def _remove_hosts(self) -> None:
         for group in sorted(self._best.script.hosts, key=lambda group: -int(group.count)):
-            for fewer in _fewer(int(group.count)):
+            for fewer in _smaller_sizes(int(group.count)):
                 script = r.resized(self._best.script, {group.name: fewer})
-                if script.nodes >= MIN_NODES and self._try(script, OTHER_SEEDS):
+                if script.nodes >= MIN_NODES and self._try_seeds(script, OTHER_SEEDS):
                     break
 
-    def _smaller_seed(self) -> None:
+    def _minimise_seed(self) -> None:
         for seed in range(1, min(self._best.seed, OTHER_SEEDS + 1)):
-            if self._fails(self._best.script, seed):
+            if self._adopt_if_failing(self._best.script, seed):
                 return
 
 
-def _fewer(size: int) -> Iterator[int]:
+def _smaller_sizes(size: int) -> Iterator[int]:
     """Smaller sizes, the smallest first. Each step at least halves the distance to `size`."""
     step = size - 1
     while step > 0:
@@ -152,24 +152,23 @@ def _fewer(size: int) -> Iterator[int]:
         step //= 2
 
 
-def _parts(count: int, parts: int) -> Iterator[range]:
-    """`range(count)` in so many parts. The last part comes first, because late events are the least likely to be
-    needed."""
+def _chunks(count: int, parts: int) -> Iterator[range]:
+    """Split `range(count)` into chunks. The last comes first, because late events are the least likely to matter."""
     edges = [count * number // parts for number in range(parts + 1)]
     for number in reversed(range(parts)):
         yield range(edges[number], edges[number + 1])
 
 
 def header_comment(shrunk: ShrinkResult, first: Run, path: Path) -> list[str]:
-    """The comment for the file of a shrunk script, as lines: how it was shrunk, how it fails, and how to repeat
-    this."""
+    """The comment lines for a shrunk script: how it was shrunk, how it fails, and how to reproduce that."""
     run = shrunk.run
     before = f"{first.nodes} hosts, {len(first.script.timeline)} events, seed {first.seed}"
-    ended = " (interrupted)" if shrunk.interrupted else " (the limit)" if shrunk.exhausted else ""
+    limited = " (the limit)" if shrunk.exhausted else ""
+    ended = " (interrupted)" if shrunk.interrupted else limited
     lines = [
         f"Shrunk from {before}, in {shrunk.runs} runs{ended}.",
         "It fails:",
-        *(f"  {words}"[:110] for words in shrunk.outcome.failures.values()),
+        *(f"  {text}"[:110] for text in shrunk.outcome.failures.values()),
         f"Again: {again(path, run.nodes, run.seed, patience=run.patience)}",
     ]
     return [line.replace("\n", " ") for line in lines]

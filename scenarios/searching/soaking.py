@@ -1,7 +1,7 @@
-"""A soak plays the random scripts of one seed after another in the simulated world. Scripts that fail are kept, each
-with its smallest version that still fails.
+"""Runs the soak test: the random scripts of consecutive seeds, in the simulator, on a process pool.
 
-The folder of a soak also has an account of everything that was played, so that a later soak can continue.
+Each failing script is saved together with its shrunk version. `SoakState` is saved in the same folder, so that a later
+soak test can continue with the next seed.
 """
 
 from __future__ import annotations
@@ -32,9 +32,8 @@ from smeg.errors import LocalError
 FORMAT_VERSION = 1
 STATE_FILE = "soak.json"
 MAX_KEPT = 100
-"""Failures that are kept. Later ones are only counted."""
+"""The limit on saved failures. Later ones are only counted."""
 QUEUED_PER_JOB = 2
-"""Scripts that wait for each process."""
 PROGRESS_INTERVAL = 20.0
 """Seconds between two lines of progress."""
 
@@ -48,7 +47,7 @@ class SoakState:
     """The virtual time that was played."""
     scripts: int = 0
     acts: dict[str, int] = field(default_factory=dict)
-    """By verb: how many hosts it affected."""
+    """By verb: how many hosts it affected (`deeds` in the JSON)."""
     failed: dict[str, dict[str, str]] = field(default_factory=dict)
     """By seed: the kinds of failures, with a description of each."""
     unkept: int = 0
@@ -80,7 +79,7 @@ class SoakLimits:
     minutes: float
     """The limit of real time."""
     hours: float
-    """The limit of virtual time for the whole account. 0 means no limit."""
+    """The limit of virtual time, including earlier soak tests with the same state. 0 means no limit."""
     jobs: int
     tries: int
     """Runs that may be used to shrink one failure."""
@@ -99,35 +98,32 @@ def shrink_random_script(seed: int, tries: int) -> str:
     return write(shrunk.run.script, header_comment(shrunk, first, Path(f"drawn-{seed}-shrunk.yaml")))
 
 
-def soak(account: SoakState, limits: SoakLimits, keep: Path | None, progress: Callable[[str], None]) -> None:
-    """Play scripts until a limit is reached. `account` is complete at every moment. It is also saved in the folder
-    `keep` if there is one.
-
-    Raises `LocalError` if the folder cannot be written.
-    """
-    end = time.monotonic() + limits.minutes * 60
+def soak(state: SoakState, limits: SoakLimits, keep: Path | None, progress: Callable[[str], None]) -> None:
+    """Run scripts until a limit is reached. Updates `state` after each script, and saves it in the folder `keep` if
+    that is given. Raises `LocalError` if the folder cannot be written."""
+    deadline = time.monotonic() + limits.minutes * 60
     reported_at = time.monotonic()
-    with ProcessPoolExecutor(limits.jobs, multiprocessing.get_context("spawn"), _end_with_parent) as pool:
+    with ProcessPoolExecutor(limits.jobs, multiprocessing.get_context("spawn"), _exit_with_parent) as pool:
         try:
-            for seed, outcome in _outcomes(pool, account, limits, end):
-                account.add(seed, outcome)
+            for seed, outcome in _outcomes(pool, state, limits, deadline):
+                state.add(seed, outcome)
                 if outcome.failures:
                     progress(f"drawn-{seed} fails: {next(iter(outcome.failures.values()))}")
-                    if keep is not None and str(seed) in account.failed:
-                        _keep(keep, seed, outcome, pool.submit(shrink_random_script, seed, limits.tries).result())
+                    if keep is not None and str(seed) in state.failed:
+                        _save_failure(
+                            keep, seed, outcome, pool.submit(shrink_random_script, seed, limits.tries).result()
+                        )
                 if keep is not None:
-                    save(account, keep)
+                    save(state, keep)
                 if time.monotonic() > reported_at + PROGRESS_INTERVAL:
                     reported_at = time.monotonic()
-                    progress(
-                        f"{account.hours:.1f} virtual hours, {account.scripts} scripts, {len(account.failed)} failed"
-                    )
+                    progress(f"{state.hours:.1f} virtual hours, {state.scripts} scripts, {len(state.failed)} failed")
         finally:
             pool.shutdown(cancel_futures=True)
 
 
-def _end_with_parent() -> None:
-    """Otherwise, the processes of a pool would wait for ever after their parent was killed."""
+def _exit_with_parent() -> None:
+    """Make a worker exit with its parent. Otherwise it would wait for ever after the parent was killed."""
     parent = multiprocessing.parent_process()
     assert parent is not None, "it was started by one"
 
@@ -138,36 +134,39 @@ def _end_with_parent() -> None:
     Thread(target=wait, daemon=True).start()
 
 
-def _outcomes(pool: Executor, account: SoakState, limits: SoakLimits, end: float) -> Iterator[tuple[int, Outcome]]:
+def _outcomes(pool: Executor, state: SoakState, limits: SoakLimits, deadline: float) -> Iterator[tuple[int, Outcome]]:
     """The outcomes in the order of their seeds."""
     waiting: deque[tuple[int, Future[Outcome]]] = deque()
-    seed = account.following
+    seed = state.following
     while True:
-        enough = bool(limits.hours) and account.hours >= limits.hours
-        while len(waiting) < limits.jobs * QUEUED_PER_JOB and time.monotonic() < end and not enough:
+        reached_hours = bool(limits.hours) and state.hours >= limits.hours
+        while len(waiting) < limits.jobs * QUEUED_PER_JOB and time.monotonic() < deadline and not reached_hours:
             waiting.append((seed, pool.submit(run_random_script, seed)))
             seed += 1
-        if not waiting or enough:
+        if not waiting or reached_hours:
             return
-        played, future = waiting.popleft()
-        yield played, future.result()
+        finished_seed, future = waiting.popleft()
+        yield finished_seed, future.result()
 
 
-def _keep(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
-    text = write(draw(seed), [f"It fails with --seed {seed}:", *(f"  {words}" for words in outcome.failures.values())])
+def _save_failure(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
+    text = write(
+        draw(seed),
+        [f"It fails with --seed {seed}:", *(f"  {description}" for description in outcome.failures.values())],
+    )
     write_file(folder / f"drawn-{seed}.yaml", text.encode())
     write_file(folder / f"drawn-{seed}-shrunk.yaml", shrunk.encode())
 
 
-def save(account: SoakState, folder: Path) -> None:
-    fields = {"form": FORMAT_VERSION, "version": __version__, **asdict(account)}
+def save(state: SoakState, folder: Path) -> None:
+    fields = {"form": FORMAT_VERSION, "version": __version__, **asdict(state)}
     fields["deeds"] = fields.pop("acts")
     write_file(folder / STATE_FILE, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
 
 
 def load(folder: Path, first: int) -> SoakState:
-    """The account in a folder, or a new one that begins with the seed `first`. Raises `LocalError` if the file is not
-    an account."""
+    """Read the state in a folder, or start a new one at the seed `first`. Raises `LocalError` if the file is
+    invalid."""
     path = folder / STATE_FILE
     if not path.exists():
         return SoakState(first, first)
@@ -176,18 +175,18 @@ def load(folder: Path, first: int) -> SoakState:
         if fields.pop("form") != FORMAT_VERSION:
             raise ValueError("another form")
         fields.pop("version")
-        account = SoakState(acts=fields.pop("deeds"), **fields)
-        _check(account)
+        state = SoakState(acts=fields.pop("deeds"), **fields)
+        _validate(state)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         hint = "name another folder, or remove the file"
         raise LocalError("bad-account", f"{path} is not the report of a soak: {error!r}", hint) from error
-    return account
+    return state
 
 
-def _check(account: SoakState) -> None:
+def _validate(state: SoakState) -> None:
     """Raises `ValueError` or `TypeError`."""
-    numbers = (account.first, account.following, account.scripts, account.unkept, *account.acts.values())
-    if not all(isinstance(number, int) and number >= 0 for number in numbers) or not account.seconds >= 0:
+    numbers = (state.first, state.following, state.scripts, state.unkept, *state.acts.values())
+    if not all(isinstance(number, int) and number >= 0 for number in numbers) or not state.seconds >= 0:
         raise ValueError("a number is wrong")
-    if not all(isinstance(failure, dict) for failure in account.failed.values()):
+    if not all(isinstance(failure, dict) for failure in state.failed.values()):
         raise TypeError("a failure is no mapping")

@@ -1,4 +1,4 @@
-"""Causes the faults of a script in the simulated world."""
+"""Injects a script's faults into the simulator: into the simulated network, or into the affected hosts."""
 
 from __future__ import annotations
 
@@ -44,14 +44,14 @@ class SimulatedActions:
                 network.reordered = 0.0 if act.undo else share
             case _:
                 for name in act.hosts:
-                    self._do_to(self._hosts[name], act)
+                    self._do_on_host(self._hosts[name], act)
 
-    def _do_to(self, host: SimulatedHost, act: ResolvedAction) -> None:
+    def _do_on_host(self, host: SimulatedHost, act: ResolvedAction) -> None:
         match act.action:
             case a.Start():
-                host.begin()
+                host.start_daemon()
             case a.Stop():
-                host.end()
+                host.stop_daemon()
             case a.Kill():
                 host.kill_daemon()
             case a.PowerOff():
@@ -89,7 +89,7 @@ class SimulatedActions:
                 host.disk.corrupt()
                 host.has_documents = False
             case a.CopyState():
-                host.become(self._hosts[act.original])
+                host.clone_from(self._hosts[act.original])
             case a.Advertise() | a.Withdraw():
                 host.set_probe_target(exists=isinstance(act.action, a.Advertise))
             case _:

@@ -1,16 +1,15 @@
-"""The processor time that a simulated daemon needs for its work, in seconds of a whole core.
+"""Models the CPU time of a simulated daemon's work, in seconds of one core.
 
-The figures are from release 5 on an AMD EPYC, and are rounded.
+The figures were measured with release 5 on an AMD EPYC, and are rounded.
+- A peer with 1,000 idle clients used 28 % of a core (`make bench ARGS='--part connections --size 1000'`). For each
+  client and second it reads one datagram, dispatches it, validates it, and sends one heartbeat over a connection. These
+  0.28 ms are split into the first four constants by the CPU times of the daemon's threads. As a cross-check, the same
+  peer used 33 to 45 % with a mesh-wide liveness refresh every 5 s.
+- A member's failure cost a peer 15 ms, and a join 17 to 23 ms (`--part changes`). Six actors subscribe to the first
+  change, and seven to the second.
+- At the start of a peer with 3,000 clients, the threads of libzmq used 7.8 s.
 
-- A calm peer with 1,000 clients took 28 % of a core (`make bench ARGS='--part connections --size 1000'`). For each
-  client it reads one datagram a second, hands it over, judges it, and sends one heartbeat over a connection. These
-  0.28 ms are divided into the first four figures by the processor times of the daemon's threads. With an epoch every
-  5 s the same peer took 33 to 45 %, which served as a check.
-- A death cost a peer 15 ms and a join 17 to 23 ms (`--part changes`). Six actors listen to the one change, and seven to
-  the other.
-- At the start of a peer with 3,000 clients, the threads of libzmq took 7.8 s.
-
-Left out are the start of the process, signatures, and all work that grows with the size of a message.
+The model omits process startup, signatures, and all work that grows with the size of a message.
 """
 
 from __future__ import annotations
@@ -19,17 +18,17 @@ from smeg import messages as m
 from smeg.core import Message
 
 DISPATCH = 0.055e-3
-"""Any message to an actor, also a `Tick`."""
+"""Delivering any message to an actor, including a `Tick`."""
 VALIDATION = 0.05e-3
-"""In addition, for each message of another node that an actor gets."""
+"""The additional cost of a message from another node."""
 DATAGRAM = 0.055e-3
 """Reading one datagram. Sending one is taken to cost the same."""
 TRANSFER = 0.12e-3
 """Sending or reading one message over a connection."""
 CHANGE = 2.5e-3
-"""In addition, for each actor that gets other members or other states of members."""
+"""The additional cost of a membership or liveness change, for each actor that receives it."""
 HANDSHAKE = 2.6e-3
-"""A new connection, at each end. A thread of libzmq does this work, beside the actors."""
+"""A new connection, at each end. A libzmq thread does this work, concurrently with the actors."""
 
 
 def of_message(message: Message) -> float:

@@ -1,4 +1,4 @@
-"""Replacements for the disk, the resolver, the prober, the console, the interface and ML-KEM of simulated hosts."""
+"""Provides the fakes of a simulated daemon: its control actor, disk, uplink prober, underlay, interface and ML-KEM."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Listener(Protocol):
 
 
 class Console(Actor):
-    """Plays the control actor. It takes requests from the scenario, and passes on the messages that it gets."""
+    """A fake control actor. It forwards the scenario's requests to the daemon, and all other messages to `listener`."""
 
     kind = ActorKind.CONTROL
 
@@ -55,7 +55,7 @@ class Console(Actor):
 
 
 class MemoryDisk:
-    """A disk that survives a crash of its host. It may be full, or lose its database. See `actors.store.Disk`."""
+    """An in-memory `actors.store.Disk` that survives a crash of its host. It can be full or corrupt."""
 
     def __init__(self, identity: Secret, curve: Secret) -> None:
         self._identity = identity
@@ -77,7 +77,7 @@ class MemoryDisk:
         return replace(self._meshes[mesh], documents=documents, manifest=manifest)
 
     def save_mesh(self, mesh: StoredMesh) -> None:
-        self._check_room()
+        self._check_not_full()
         self._ended = self._ended if mesh.id in self._meshes else ()
         self._meshes[mesh.id] = mesh
         self._documents.setdefault(mesh.id, {})
@@ -87,7 +87,7 @@ class MemoryDisk:
         self.replace_documents(mesh, (), documents)
 
     def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
-        self._check_room()
+        self._check_not_full()
         if mesh not in self._documents:
             raise LocalError("mesh-unknown", f"no mesh {mesh} on this disk")
         for key in obsolete_hashes:
@@ -135,19 +135,19 @@ class MemoryDisk:
     def close(self) -> None:
         pass
 
-    def _check_room(self) -> None:
+    def _check_not_full(self) -> None:
         if self.is_full:
             raise LocalError("disk-full", "no space left on the simulated disk", "make room")
 
     def copy(self) -> MemoryDisk:
-        made = MemoryDisk(self._identity, self._curve)
-        made._meshes, made._manifests = dict(self._meshes), dict(self._manifests)
-        made._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
-        return made
+        clone = MemoryDisk(self._identity, self._curve)
+        clone._meshes, clone._manifests = dict(self._meshes), dict(self._manifests)
+        clone._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
+        return clone
 
     def corrupt(self) -> None:
-        """The database becomes unreadable, so the daemon sets it aside and starts a new one. Keys and meshes stay,
-        because they are in other files."""
+        """Lose the database, as after the daemon has moved a corrupt one aside. Keys and meshes survive, because they
+        are in other files."""
         for mesh, documents in self._documents.items():
             documents.clear()
             self._manifests[mesh] = replace(self._manifests.get(mesh, Manifest()), was_damaged=True)
@@ -161,7 +161,7 @@ class ProbeResult:
 
 
 class Prober(Actor):
-    """Plays the prober actor. A message gives it the result of its probe."""
+    """A fake uplink prober, whose result is set by `ProbeResult` messages."""
 
     kind = ActorKind.PROBER
 
@@ -183,7 +183,7 @@ class Prober(Actor):
 
 
 class NullPort:
-    """A port of WireGuard at which nothing arrives. See `smeg.interface.underlay.WireGuardPort`."""
+    """A `smeg.relaying.port.WireGuardPort` that receives nothing and discards what is sent."""
 
     opened = True
     descriptors: tuple[int, ...] = ()
@@ -215,8 +215,7 @@ class NullPort:
 
 
 class LiteralUnderlay:
-    """An underlay in which all endpoints have literal addresses, so that nothing is resolved. See
-    `smeg.interface.underlay.Underlay`."""
+    """A no-op `smeg.interface.underlay.Underlay`. All endpoints are IP literals, so nothing is resolved."""
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         return endpoints
@@ -262,7 +261,8 @@ class LiteralUnderlay:
 
 
 class NullDevice(WireGuardDeviceActor):
-    """A device actor without an interface. Otherwise, each of thousands of nodes would plan thousands of peers."""
+    """A WireGuard device actor without an interface. Otherwise each of thousands of nodes would configure thousands of
+    peers."""
 
     def begin(self, now: float) -> Iterable[Message]:
         return [m.InterfaceReady(self.mesh, "none", "dry-run", 51820)]
@@ -272,8 +272,8 @@ class NullDevice(WireGuardDeviceActor):
 
 
 class SimulatedMlKem:
-    """OpenSSL draws its own random numbers, so equal seeds would give different runs. This has the interface and the
-    sizes of `smeg.paths.agreements.ml_kem.MlKem`, and gets its random numbers from the host. It protects nothing."""
+    """A deterministic, insecure fake with the interface and sizes of `smeg.paths.agreements.ml_kem.MlKem`. OpenSSL uses
+    its own random numbers, so with the real one, equal seeds would give different runs."""
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy

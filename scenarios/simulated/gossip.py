@@ -1,10 +1,14 @@
-"""Plays the gossip actor on the simulated network: the same messages in and out, but no sockets."""
+"""Emulates the Gossip actor, the daemon's transport, on the simulated network: the same actor messages, no sockets.
+
+As in the real transport, a host is identified by its ZeroMQ CURVE public key (`curve`).
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from random import Random
+from typing import NamedTuple
 
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
@@ -23,15 +27,15 @@ from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack
 
 SILENT_AFTER = 2.0
-"""Seconds after which no answer is expected any more from a host that was dialled."""
+"""The connect timeout in seconds."""
 REDIAL_DELAY = (1.0, 2.0)
-"""Seconds between two attempts to dial a host whose daemon is down."""
+"""The range of seconds between two attempts to dial a host whose daemon is down."""
 UNKNOWN_FIELDS: Mapping[str, str] = {"later": "what nobody knows"}
-"""Fields in the record of a later version."""
+"""Fields that a future version adds to its node record."""
 UNKNOWN_PAYLOAD = b"~\x00\x05later"
 UNKNOWN_DOCUMENT = bytes(64) + b'{"kind":"later","mesh":"any"}'
 UNKNOWN_EVERY = 20
-"""Messages of a later version, the last of which is followed by an unknown one."""
+"""A future version sends unknown payloads after every so many messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +50,7 @@ class RttMeasured:
     """The round-trip time of the link to the host with this key was measured."""
 
     curve: bytes
-    line: RoundTrip
+    rtt: RoundTrip
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,23 +61,28 @@ class DialResult:
 
 @dataclass(frozen=True, slots=True)
 class Moved:
-    """This host has found out that it has other addresses."""
+    """This host has detected that its addresses have changed."""
 
     addresses: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Continued:
-    """The daemon runs again. It was stopped at this time of the host's monotonic clock."""
+    """The daemon has got SIGCONT. `stopped_at` is the time of the SIGSTOP on the host's monotonic clock."""
 
     stopped_at: float
 
 
 @dataclass(frozen=True, slots=True)
 class TcpTunnelsChanged:
-    """Other members than before send their WireGuard packets over connections with this host, in one mesh."""
+    """Another host has opened or closed a WireGuard-over-TCP tunnel to this host."""
 
     mesh: str
+
+
+class _Route(NamedTuple):
+    station: Station
+    is_dialable: bool
 
 
 class SimulatedGossip(Actor):
@@ -86,16 +95,16 @@ class SimulatedGossip(Actor):
         self._addresses = addresses
         self._interruptions = SuspendAndRoamingDetector(addresses, 0.0)
         self._address_book = AddressBook()
-        self._times = MemberRtts(self._address_book)
+        self._rtts = MemberRtts(self._address_book)
         self._random: Random = runtime.random(self.name)
-        self._targets: dict[str, dict[NodeKey, tuple[Station, bool] | None]] = {}
-        """By mesh and member: the station at which the member is reached, and whether the station can be dialled."""
+        self._routes: dict[str, dict[NodeKey, _Route | None]] = {}
+        """A cache by mesh and member: the member's network attachment, and whether it can be dialled."""
         self._senders: dict[str, dict[bytes, NodeKey]] = {}
-        """By mesh: the members from which the switchboard has accepted messages, by their CURVE keys."""
-        self._watched: dict[str, m.MonitoredMembers] = {}
+        """A cache by mesh and CURVE key: the members whose messages the address book has accepted."""
+        self._monitored: dict[str, m.MonitoredMembers] = {}
         self._by_tcp: dict[str, dict[NodeKey, str]] = {}
-        """By mesh: the members to which WireGuard is to send over a gossip connection, and the names of their hosts."""
-        self._watched_stations: set[Station] = set()
+        """By mesh: the members to which this host initiates WireGuard over TCP, with their host names."""
+        self._monitored_stations: set[Station] = set()
 
     def begin(self, now: float) -> Iterable[Message]:
         self._network.listen(self._station, self)
@@ -125,19 +134,19 @@ class SimulatedGossip(Actor):
                     self._transmit(holder, message.mesh, m.Channel.TWINS, message.payload)
             case m.MembersChanged():
                 self._address_book.members_changed(message)
-                self._targets.clear()
+                self._routes.clear()
                 self._senders.clear()
-                self._times.members_changed()
-                return self._times.changes()
-            case RttMeasured(curve, line):
-                self._times.measured(curve, line)
-                return self._times.changes()
+                self._rtts.members_changed()
+                return self._rtts.changes()
+            case RttMeasured(curve, rtt):
+                self._rtts.measured(curve, rtt)
+                return self._rtts.changes()
             case m.MeshStopped():
                 self._address_book.mesh_stopped(message.mesh)
-                self._targets.clear()
+                self._routes.clear()
                 self._senders.clear()
-                self._watched.pop(message.mesh, None)
-                self._watch()
+                self._monitored.pop(message.mesh, None)
+                self._update_monitoring()
             case m.Dial():
                 self._address_book.dialled(message)
                 if self._network.probe(self._station, message.curve, message.endpoints) is not State.LISTENING:
@@ -145,10 +154,10 @@ class SimulatedGossip(Actor):
             case m.MembersFoundAt():
                 self._address_book.set_code_endpoints(message)
             case m.MonitoredMembers():
-                self._watched[message.mesh] = message
-                self._watch()
+                self._monitored[message.mesh] = message
+                self._update_monitoring()
             case m.InterfaceReady():
-                self._network.tcp.listens(message.mesh, self._station.name, message.listen_port)
+                self._network.tcp.set_wireguard_port(message.mesh, self._station.name, message.listen_port)
             case m.PathsChanged() if message.by_tcp or self._by_tcp.get(message.mesh):
                 self._open_tcp_tunnels(message)
                 return self._report_tcp_tunnels(message.mesh)
@@ -163,59 +172,59 @@ class SimulatedGossip(Actor):
             case Continued(stopped_at):
                 return [*filter(None, [self._interruptions.note_wake_up(now, stopped_at, 0.0)])]
             case DialResult():
-                return self._dialled(message)
+                return self._on_dial_result(message)
         return []
 
     def _open_tcp_tunnels(self, message: m.PathsChanged) -> None:
         mesh, own = message.mesh, self._station.name
         before = self._by_tcp.get(mesh, {})
-        lines = {key: self._target(mesh, key) for key in message.by_tcp}
-        self._by_tcp[mesh] = now = {key: line[0].name for key, line in lines.items() if line is not None}
-        for other in set(before.values()) - set(now.values()):
+        routes = {key: self._route(mesh, key) for key in message.by_tcp}
+        self._by_tcp[mesh] = after = {key: route.station.name for key, route in routes.items() if route is not None}
+        for other in set(before.values()) - set(after.values()):
             self._network.tcp.close(TcpTunnel(mesh, own, other))
-        for other in now.values():
+        for other in after.values():
             self._network.tcp.open(TcpTunnel(mesh, own, other))
 
     def _report_tcp_tunnels(self, mesh: str) -> list[Message]:
-        begun = self._by_tcp.get(mesh, {})
+        initiated = self._by_tcp.get(mesh, {})
         ports = {
             key: port
-            for other, port in self._network.tcp.served(mesh, self._station.name).items()
+            for other, port in self._network.tcp.proxy_ports(mesh, self._station.name).items()
             for of, key in self._address_book.members_with(self._network.key_of(other))
             if of == mesh
         }
-        served = {key: port for key, port in ports.items() if key not in begun}
-        return [m.TcpTunnels(mesh, {key: ports[key] for key in begun if key in ports}, served)]
+        accepted = {key: port for key, port in ports.items() if key not in initiated}
+        return [m.TcpTunnels(mesh, {key: ports[key] for key in initiated if key in ports}, accepted)]
 
     def _send(self, mesh: str, channel: m.Channel, to: NodeKey, payload: bytes) -> None:
-        lines = self._targets.setdefault(mesh, {})
-        if to not in lines or self._network.endpoints_change:
-            lines[to] = self._target(mesh, to)
-        line = lines[to]
-        if line is not None and (line[1] or self._station.is_connected(line[0])):
-            self._transmit(line[0], mesh, channel, payload)
+        routes = self._routes.setdefault(mesh, {})
+        if to not in routes or self._network.endpoints_change:
+            routes[to] = self._route(mesh, to)
+        route = routes[to]
+        if route is not None and (route.is_dialable or self._station.is_connected(route.station)):
+            self._transmit(route.station, mesh, channel, payload)
 
     def _transmit(self, target: Station, mesh: str, channel: m.Channel, payload: bytes) -> None:
         self._network.send(self._station, target, mesh, channel, payload)
 
-    def _target(self, mesh: str, to: NodeKey) -> tuple[Station, bool] | None:
+    def _route(self, mesh: str, to: NodeKey) -> _Route | None:
         try:
-            line = self._address_book.member(mesh, to)
+            member = self._address_book.member(mesh, to)
         except RemoteError:
             return None
-        target = self._network.find(line.curve, line.endpoints, self._station)
+        target = self._network.find(member.curve, member.endpoints, self._station)
         if target is None:
             return None
-        found = not self._network.endpoints_change or self._network.leads(line.endpoints, target)
-        return target, bool(line.endpoints) and found
+        is_current = not self._network.endpoints_change or self._network.leads(member.endpoints, target)
+        return _Route(target, bool(member.endpoints) and is_current)
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
-        """Called by the network. This is not a message, because in the real transport threads do this work."""
+        """Called directly by the network, without an actor message, because the real transport reads sockets itself."""
         if (received := self._identify(curve, mesh, channel, payload)) is not None:
             self.emit((received,))
 
     def _identify(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> m.Received | None:
-        """None if the switchboard refuses the message."""
+        """Look up the sender. None if the address book rejects the message."""
         known = self._senders.setdefault(mesh, {})
         if (sender := known.get(curve)) is not None:
             return m.Received(mesh, channel, sender, curve, payload)
@@ -227,56 +236,57 @@ class SimulatedGossip(Actor):
             known[curve] = received.sender
         return received
 
-    def connection_measured(self, curve: bytes, line: RoundTrip) -> None:
+    def connection_measured(self, curve: bytes, rtt: RoundTrip) -> None:
         """Called by the network, like `arrive`."""
-        self.address.tell(RttMeasured(curve, line))
+        self.address.tell(RttMeasured(curve, rtt))
 
     def connection_reset(self, curve: bytes) -> None:
         """Called by the network, like `arrive`."""
         self.address.tell(Reset(curve))
 
-    def _watch(self) -> None:
-        ends: set[Station] = set()
-        for mesh, watched in self._watched.items():
-            for key in watched.members:
-                line = self._target(mesh, key)
-                if line is not None and line[1]:
-                    ends.add(line[0])
-        for station in self._watched_stations - ends:
+    def _update_monitoring(self) -> None:
+        """Subscribe to connection resets from exactly the monitored members that can be dialled."""
+        stations: set[Station] = set()
+        for mesh, monitored in self._monitored.items():
+            for key in monitored.members:
+                route = self._route(mesh, key)
+                if route is not None and route.is_dialable:
+                    stations.add(route.station)
+        for station in self._monitored_stations - stations:
             station.watchers.pop(self._station.name, None)
-        for station in ends - self._watched_stations:
+        for station in stations - self._monitored_stations:
             station.watchers[self._station.name] = self
-        self._watched_stations = ends
+        self._monitored_stations = stations
 
     def _dial(self, curve: bytes) -> None:
-        """Dial a watched member, and handle the result after the time that this takes."""
+        """Dial a monitored member, and deliver the result after a round trip or the timeout."""
         endpoints = self._address_book.endpoints_of(curve)
         target = self._network.find(curve, endpoints, self._station)
-        if target is None or target not in self._watched_stations:
+        if target is None or target not in self._monitored_stations:
             return
         state = self._network.probe(self._station, curve, endpoints)
         wait = SILENT_AFTER if state is State.OFF else self._network.latency() + self._network.latency()
-        self._later(wait, DialResult(curve, state))
+        self._tell_later(wait, DialResult(curve, state))
 
-    def _dialled(self, message: DialResult) -> list[Message]:
+    def _on_dial_result(self, message: DialResult) -> list[Message]:
         target = self._network.find(message.curve, self._address_book.endpoints_of(message.curve), self._station)
-        if target not in self._watched_stations or message.state is State.LISTENING:
+        if target not in self._monitored_stations or message.state is State.LISTENING:
             return []
         if message.state is State.REFUSING:
-            self._later(self._random.uniform(*REDIAL_DELAY), Reset(message.curve))
+            self._tell_later(self._random.uniform(*REDIAL_DELAY), Reset(message.curve))
         kind = m.LinkRefused if message.state is State.REFUSING else m.LinkSilent
         members = self._address_book.members_with(message.curve)
         return [
-            kind(mesh, key) for mesh, key in members if mesh in self._watched and key in self._watched[mesh].members
+            kind(mesh, key) for mesh, key in members if mesh in self._monitored and key in self._monitored[mesh].members
         ]
 
-    def _later(self, wait: float, message: Message) -> None:
+    def _tell_later(self, wait: float, message: Message) -> None:
         runtime = self._network.runtime
         runtime.call(runtime.time + wait, self.address.tell, message)
 
 
 class FutureVersionGossip(SimulatedGossip):
-    """The Gossip actor of a later version. It also sends payloads and documents that others do not know."""
+    """Emulates a future version: also sends payloads and documents that other nodes do not understand."""
 
     _sent = 0
 

@@ -1,7 +1,7 @@
-"""Decides what happens to a UDP packet between two simulated hosts: address families, NATs with mappings, firewalls.
+"""Simulates the delivery of UDP packets between hosts, with address families, NATs and stateful firewalls.
 
-NATs work as in Linux: a packet from outside gets in only as an answer to one that was sent to that address and port. A
-NAT sends nothing back to hosts behind itself. A firewall does the same without changing addresses.
+NATs work as in Linux: filtering is address- and port-dependent (RFC 4787), and there is no hairpinning. A firewall
+filters in the same way without translating addresses.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ MAPPING_TIMEOUT = 120.0
 FIRST_RANDOM_PORT = 32768
 """The first port that a NAT uses if it does not keep a host's own."""
 HOME_SUBNETS = 3
-"""The number of private networks for hosts with a NAT of their own. As in real life, many of them have the same one."""
+"""The number of distinct private subnets for hosts with their own NAT. As in real life, many of them collide."""
 
 
 @dataclass(slots=True)
 class Firewall:
-    """Lets in only answers."""
+    """A stateful firewall, which allows inbound packets only on flows that were opened from inside."""
 
     last_packet_at: dict[tuple[int, Endpoint], float] = field(default_factory=dict)
     """By outer port and remote endpoint: when a packet last passed."""
 
-    def let_out(self, port: int, remote: Endpoint, now: float) -> None:
+    def record_outbound(self, port: int, remote: Endpoint, now: float) -> None:
         self.last_packet_at[port, remote] = now
 
-    def lets_in(self, port: int, remote: Endpoint, now: float) -> bool:
-        """Whether a packet gets in. If it does, the path stays open."""
+    def try_inbound(self, port: int, remote: Endpoint, now: float) -> bool:
+        """Whether an inbound packet is allowed. If it is, the flow's timeout is refreshed."""
         if now - self.last_packet_at.get((port, remote), -MAPPING_TIMEOUT) >= MAPPING_TIMEOUT:
             return False
         self.last_packet_at[port, remote] = now
@@ -47,27 +47,32 @@ class Nat(Firewall):
 
     outside: str = ""
     keeps_ports: bool = True
-    """Whether a host has the same outer port for all destinations: its own port if that is free. Otherwise it has
-    another outer port for each destination."""
+    """Whether the mapping is endpoint-independent, and preserves the port if that is free. Otherwise the NAT is
+    symmetric, with another external port for each destination."""
     inside: dict[str, Site] = field(default_factory=dict)
     """The hosts behind it, by address."""
     ports: dict[tuple[str, int, Endpoint | None], int] = field(default_factory=dict)
     """Outer ports by host, inner port and, if they depend on it, destination."""
-    holders: dict[int, tuple[Site, int]] = field(default_factory=dict)
+    reverse_ports: dict[int, tuple[Site, int]] = field(default_factory=dict)
+    """The reverse mapping: the host and its internal port, by external port."""
 
-    def port(self, site: Site, own: int, to: Endpoint) -> int:
-        """The outer port from which a host's packets come."""
+    def map_port(self, site: Site, own: int, to: Endpoint) -> int:
+        """The external port for a host's packet. Creates the mapping if necessary."""
         mapping = (site.name, own, None if self.keeps_ports else to)
         if mapping not in self.ports:
-            free = own if self.keeps_ports and own not in self.holders else FIRST_RANDOM_PORT + 7 * len(self.holders)
+            free = (
+                own
+                if self.keeps_ports and own not in self.reverse_ports
+                else FIRST_RANDOM_PORT + 7 * len(self.reverse_ports)
+            )
             self.ports[mapping] = free
-            self.holders[free] = site, own
+            self.reverse_ports[free] = site, own
         return self.ports[mapping]
 
     def forget(self) -> None:
-        """Give the NAT another address, and forget all mappings."""
+        """Give the NAT another public address, and drop all mappings."""
         self.outside = str(IPv4Address(self.outside) + 2**16)
-        for known in (self.last_packet_at, self.ports, self.holders):
+        for known in (self.last_packet_at, self.ports, self.reverse_ports):
             known.clear()
 
 
@@ -83,13 +88,13 @@ class Site:
     firewall: Firewall | None = None
     udp: bool = True
     recent_addresses: set[IPv6Address] = field(default_factory=set)
-    """The addresses in packets through its tunnels, since this was last read."""
+    """The overlay addresses in packets through the host's tunnels, since the daemon last read them."""
 
     def address(self, like: str) -> str | None:
-        """The host's own address of the same family."""
+        """The host's own address of the same family as `like`."""
         return next((one for one in self.addresses if (":" in one) == (":" in like)), None)
 
-    def meets(self, other: Site) -> bool:
+    def has_common_family(self, other: Site) -> bool:
         """Whether the two have an address family in common."""
         return any(other.address(one) is not None for one in self.addresses)
 
@@ -99,23 +104,24 @@ def make_sites(groups: Mapping[str, Group]) -> dict[str, Site]:
     sites: dict[str, Site] = {}
     shared: dict[str, Nat] = {}
     for number, (name, group) in enumerate(groups.items(), 1):
-        four, six = str(IPv4Address("10.0.0.0") + number), f"2001:db8:1::{number:x}"
+        ipv4, ipv6 = str(IPv4Address("10.0.0.0") + number), f"2001:db8:1::{number:x}"
         nat = None
         if group.nat:
-            nat = shared.get(group.name) or Nat(outside=four, keeps_ports=group.ports == "kept")
+            nat = shared.get(group.name) or Nat(outside=ipv4, keeps_ports=group.ports == "kept")
             if group.lan == "shared":
                 shared[group.name] = nat
-            four = f"192.168.{len(shared) + HOME_SUBNETS if group.lan == 'shared' else number % HOME_SUBNETS}.{2 + len(nat.inside)}"
+            subnet = len(shared) + HOME_SUBNETS if group.lan == "shared" else number % HOME_SUBNETS
+            ipv4 = f"192.168.{subnet}.{2 + len(nat.inside)}"
         # A host behind a NAT has no IPv6, unless it has nothing else.
-        addresses = {"ipv4": (four,), "ipv6": (six,), "both": (four,) if group.nat else (four, six)}[group.families]
+        addresses = {"ipv4": (ipv4,), "ipv6": (ipv6,), "both": (ipv4,) if group.nat else (ipv4, ipv6)}[group.families]
         sites[name] = Site(name, addresses, nat, Firewall() if group.firewall else None, group.udp)
         if nat is not None:
-            nat.inside[four] = sites[name]
+            nat.inside[ipv4] = sites[name]
     return sites
 
 
 class Internet:
-    """`passes` says whether anything at all gets from one host to another."""
+    """`passes(sender, receiver)` says whether the link between two hosts is up."""
 
     def __init__(
         self,
@@ -143,10 +149,10 @@ class Internet:
         self._nats = {site.nat.outside: site.nat for site in sites if site.nat is not None}
 
     def send(self, name: str, port: int, to: Endpoint) -> tuple[str, int, Endpoint] | None:
-        """The host that gets a packet, the port there, and the endpoint from which the packet seems to come. None if no
-        host gets it."""
+        """Deliver a packet. Returns the receiving host, the port there, and the source endpoint after NAT. None if the
+        packet is dropped."""
         if to.host == LOCALHOST:
-            found = self._tcp.find(name, to.port)
+            found = self._tcp.deliver(name, to.port)
             return found if found is not None and self._passes(name, found[0]) else None
         now, site = self._clock(), self.sites[name]
         own = site.address(to.host)
@@ -154,29 +160,33 @@ class Internet:
             return None
         source, nat = Endpoint(own, port), site.nat if ":" not in own else None
         if nat is not None and to.host in nat.inside:
-            return self._arrive(site, nat.inside[to.host], to.port, source)
+            return self._deliver(site, nat.inside[to.host], to.port, source)
         if nat is not None:
-            source = Endpoint(nat.outside, nat.port(site, port, to))
-            nat.let_out(source.port, to, now)
+            source = Endpoint(nat.outside, nat.map_port(site, port, to))
+            nat.record_outbound(source.port, to, now)
         if site.firewall is not None:
-            site.firewall.let_out(port, to, now)
+            site.firewall.record_outbound(port, to, now)
         other = self._sites_by_address.get(to.host)
-        return self._enter(site, to, source, now) if other is None else self._arrive(site, other, to.port, source)
+        return (
+            self._send_into_nat(site, to, source, now) if other is None else self._deliver(site, other, to.port, source)
+        )
 
-    def _enter(self, site: Site, to: Endpoint, source: Endpoint, now: float) -> tuple[str, int, Endpoint] | None:
-        """Like `send`, for a packet to a NAT, if there is one at this address."""
+    def _send_into_nat(
+        self, site: Site, to: Endpoint, source: Endpoint, now: float
+    ) -> tuple[str, int, Endpoint] | None:
+        """Like `send`, for a destination that may be the public address of a NAT."""
         nat = self._nats.get(to.host)
-        if nat is None or nat is site.nat or not nat.lets_in(to.port, source, now):
+        if nat is None or nat is site.nat or not nat.try_inbound(to.port, source, now):
             return None
-        holder, inner = nat.holders[to.port]
-        return self._arrive(site, holder, inner, source)
+        receiver, inner = nat.reverse_ports[to.port]
+        return self._deliver(site, receiver, inner, source)
 
-    def _arrive(self, site: Site, other: Site, port: int, source: Endpoint) -> tuple[str, int, Endpoint] | None:
+    def _deliver(self, site: Site, other: Site, port: int, source: Endpoint) -> tuple[str, int, Endpoint] | None:
         if other is site or not other.udp or frozenset((site.name, other.name)) in self.blocked:
             return None
         if (site.name, other.name) in self.blocked_one_way:
             return None
-        if other.firewall is not None and not other.firewall.lets_in(port, source, self._clock()):
+        if other.firewall is not None and not other.firewall.try_inbound(port, source, self._clock()):
             return None
         return (other.name, port, source) if self._passes(site.name, other.name) else None
 

@@ -1,6 +1,6 @@
-"""Makes the documents of a mesh with many members, signed by its founder and by the members, as if all had joined.
+"""Signs the certificates and node records of a large mesh directly, as if all members had joined.
 
-Only the messages of joining are left out. With thousands of members they would cost the square of their number.
+This skips the join protocol, whose messages would be quadratic in the number of members.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ LIFETIME = 300 * 24 * 3600
 
 
 class MeshDocuments:
-    """The documents of a mesh that this identity founded `AGE` ago, and that has room for so many members.
+    """Creates a mesh that `identity` founded `AGE` seconds ago, with an invitation for `members` nodes.
 
-    `wall` is the present time in seconds since 1970. `entropy` returns so many random bytes. `trusted` members may
-    advertise any prefix, and default routes.
+    `curve` is the founder's secret transport key, `wall` the current Unix time, and `entropy` returns random bytes. If
+    `trusted`, members may advertise any prefix, including default routes.
     """
 
     def __init__(
@@ -60,19 +60,19 @@ class MeshDocuments:
             admin, self.mesh.admin_seed, node_key(self._seed), self._since, members, self._expires, grant
         )
         self.shared = (*self.mesh.admission, self.invite.raw)
-        """The signed documents on which the certificates of all members are based."""
+        """The certificate chain that all members' certificates depend on."""
 
     def admit(
         self, key: NodeKey, wireguard: bytes, curve: bytes, role: NodeRole, expires: int | None = None
     ) -> tuple[Document, Document]:
-        """A node's certificate, and the founder's countersignature, which is the node's credential. The keys are public
-        ones. `expires` is in seconds since 1970. By default, the certificate is valid for as long as the mesh's."""
+        """Sign a node's certificate for these public keys, and the founder's countersignature (the node's credential).
+        `expires` is a Unix time, by default `LIFETIME` from now."""
         grant = Grant(role, self._prefixes, self._trusted, self._expires if expires is None else expires)
         certificate = new_node(self.invite, self._seed, key, wireguard, curve, self._since, grant)
         return certificate, new_countersignature(certificate, self.credential, self._since, self._founder)
 
     def confirm(self, members: Iterable[NodeKey]) -> Iterator[bytes]:
-        """The founder's confirmations of members that it has seen for a while."""
+        """Sign the documents by which the founder confirms long-standing members."""
         parts: defaultdict[int, list[NodeKey]] = defaultdict(list)
         for key in members:
             parts[confirmation_part(key)].append(key)
@@ -90,8 +90,8 @@ class MeshDocuments:
         via: tuple[NodeKey, ...] = (),
         extra: Mapping[str, str] | None = None,
     ) -> bytes:
-        """The first record of a node, with `extra` fields. A client publishes no endpoints, but the peers that relay
-        for it."""
+        """Sign a node's first record, with `extra` fields. A client publishes its relay peers `via` instead of
+        endpoints."""
         settings = MeshSettings(name, RoleSetting(role), (Endpoint(address, GOSSIP_PORT),), keepalive=25)
         own = settings.own_record(role, WIREGUARD_PORT)
         if role is NodeRole.CLIENT:

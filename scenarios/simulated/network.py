@@ -1,13 +1,12 @@
-"""The simulated network: which host can reach which, how fast, and with what faults. Everything follows from the run's
+"""Simulates the network for gossip messages: reachability, latency and faults. All randomness comes from the run's
 seed.
 
-Each message is lost, duplicated or delayed on its own. Connections behave like those of TCP where it matters:
+Each message is lost, duplicated or delayed independently. Connections behave like TCP where it matters:
+- A new connection needs both directions to be open, and its messages wait for the handshake.
+- A host that cannot be dialled is reachable only over connections that it has initiated.
+- If a host is up but its daemon is not, connections are reset and refused.
 
-- A new connection is possible only if both directions are open. Messages on it wait for the handshake.
-- A host that only dials out can be reached only over connections that it has made.
-- If a host is up but its daemon is not, the host refuses connections, and the other end notices it.
-
-Faults are methods (`partition`, `heal`), pairs of hosts (`blocked`) and numbers (`loss`, `duplicate`, `reordered`).
+Hosts are identified by their ZeroMQ CURVE public keys (`curve`). A cloned host shares its key with the original.
 """
 
 from __future__ import annotations
@@ -41,12 +40,12 @@ HEARTBEAT_KIND = PayloadKind.BEAT.value
 HEARTBEAT_BYTES = 28 + len(
     seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash(""), HEARTBEAT_KIND + bytes(BEAT_BYTES - 1))])
 )
-"""Bytes of a heartbeat with the headers of IP and UDP. Like every message here, it is not sent again if it is lost."""
+"""The size of a heartbeat, including the IP and UDP headers."""
 HANDSHAKE_TRIPS = 4.0
-"""One-way trips until messages leave on a new connection, for the handshakes of TCP and CURVE."""
+"""The one-way trips of the TCP and CURVE handshakes, before the first message is sent."""
 MAX_REORDER_FACTOR = 20.0
-"""The factor by which a late message takes longer at most."""
-_DRAWS = 1 << 14
+"""A reordered message is delayed by up to this multiple of its latency."""
+_QUANTILES = 1 << 14
 
 
 class State(Enum):
@@ -63,7 +62,7 @@ class Receiver(Protocol):
 
     def arrive(self, curve: bytes, mesh: str, channel: Channel, payload: bytes) -> None: ...
 
-    def connection_measured(self, curve: bytes, line: RoundTrip) -> None:
+    def connection_measured(self, curve: bytes, rtt: RoundTrip) -> None:
         """The round-trip time of a new connection with this key was measured."""
 
     def connection_reset(self, curve: bytes) -> None:
@@ -76,16 +75,15 @@ class Link:
 
     own_delay: float = 0.0
     own_loss: float = 0.0
-    """Permanent faults in both directions: the seconds by which each message takes longer, and the share that is
-    lost."""
+    """Permanent properties in both directions: the extra seconds for each message, and the loss probability."""
     added_delay: float = 0.0
     added_loss: float = 0.0
     """Temporary faults, in addition to the permanent ones."""
     cut: bool = False
     mute: bool = False
-    """Whether nothing arrives that the host sends."""
+    """Whether all messages from the host are dropped."""
     deaf: bool = False
-    """Whether nothing reaches the host."""
+    """Whether all messages to the host are dropped."""
 
     @property
     def delay(self) -> float:
@@ -98,7 +96,7 @@ class Link:
 
 @dataclass(slots=True, eq=False)
 class Station:
-    """One host as the network sees it."""
+    """One host's attachment to the network: its gossip port, connections and counters."""
 
     name: str
     curve: bytes
@@ -108,15 +106,15 @@ class Station:
     side: int = 0
     """Its side of a partition."""
     starts: int = 0
-    """How often a daemon has begun to listen here."""
+    """The daemon's incarnation: how often one has started to listen here."""
     connections: dict[bytes, int] = field(default_factory=dict)
     """By key of the other end: the value of `starts` there when the connection was made."""
     opening: dict[bytes, float] = field(default_factory=dict)
-    """When the handshakes of new connections are over, in virtual seconds."""
+    """By key of the other end: when the connection's handshake completes, in virtual seconds."""
     last_sender: dict[bytes, Station] = field(default_factory=dict)
     """For keys that several hosts share: the host that sent something last."""
     linked: dict[bytes, tuple[Station, int]] = field(default_factory=dict)
-    """For such keys: the host to which a connection goes from here, and its value of `starts` at that time."""
+    """For shared keys: the host to which this one is connected, and its `starts` at that time."""
     watchers: dict[str, Receiver] = field(default_factory=dict)
     """By host: the receivers that are notified when connections with this host are reset."""
     messages: int = 0
@@ -131,7 +129,7 @@ class Network:
     def __init__(self, runtime: VirtualRuntime, median: float = MEDIAN_LATENCY, sigma: float = SIGMA) -> None:
         self.runtime = runtime
         self.slow = False
-        """Whether there are links on which messages take long. Only then are round-trip times measured."""
+        """Whether any link has a high latency. Only then are round-trip times reported."""
         self.loss = 0.0
         """Share of all messages that never arrive."""
         self.duplicate = 0.0
@@ -142,34 +140,33 @@ class Network:
         self.blocked: set[tuple[str, str]] = set()
         """Pairs of host names, each blocked in one direction."""
         self.apart: frozenset[tuple[str, str]] = frozenset()
-        """Pairs that stay blocked after `heal`."""
+        """Pairs without a common address family, which stay blocked after `heal`."""
         self.recorder: Callable[[str, str, bytes], None] | None = None
         """Is called with the sender, the receiver and the payload of every message."""
-        self._draw = Random(f"{runtime.seed}/network").random
+        self._random = Random(f"{runtime.seed}/network").random
         self._latencies = _quantiles(median, sigma)
-        self._stations: dict[bytes, Station] = {}
-        self._named: dict[str, Station] = {}
+        self._by_key: dict[bytes, Station] = {}
+        self._by_name: dict[str, Station] = {}
         self._by_address: dict[str, Station] = {}
         self.shared: set[bytes] = set()
         """Keys that several hosts share."""
         self.tcp = TcpTunnelTable()
         self.endpoints_change = False
-        """Whether there are such keys, or a host has moved. Then a message to the same member may reach another host
-        each time."""
+        """Whether keys are shared or a host has moved, so that the result of `find` must not be cached."""
 
     @property
     def stations(self) -> Iterable[Station]:
-        return self._named.values()
+        return self._by_name.values()
 
     @property
     def messages(self) -> int:
-        return sum(station.messages for station in self._named.values())
+        return sum(station.messages for station in self._by_name.values())
 
     def station(self, curve: bytes, name: str, address: str) -> Station:
         """The station of the host that has this key. It is made at the first call."""
-        found = self._stations.get(curve)
+        found = self._by_key.get(curve)
         if found is None:
-            found = self._stations[curve] = self._named[name] = Station(name, curve)
+            found = self._by_key[curve] = self._by_name[name] = Station(name, curve)
             self._by_address[address] = found
         return found
 
@@ -180,21 +177,20 @@ class Network:
 
     def share_key(self, station: Station, curve: bytes) -> None:
         """From now on, this host has the same key as another one."""
-        self._stations = {key: one for key, one in self._stations.items() if one is not station}
+        self._by_key = {key: one for key, one in self._by_key.items() if one is not station}
         station.curve = curve
         self.endpoints_change = True
         if curve not in self.shared:
             self.shared.add(curve)
-            first = self._stations[curve]
-            for other in self._named.values():
+            first = self._by_key[curve]
+            for other in self._by_name.values():
                 if other.is_connected(first):
                     other.linked[curve] = first, first.starts
 
     def find(self, curve: bytes, endpoints: tuple[Endpoint, ...] = (), source: Station | None = None) -> Station | None:
-        """The host that is reached by a key. If several hosts share the key, it is the one to which `source` has a
-        connection. Without a connection it is the one at the endpoints, and otherwise the one that sent something
-        last."""
-        first = self._stations.get(curve)
+        """The host that a message to this key reaches. If several share the key, it is the one to which `source` is
+        connected, else the one at the endpoints, else the last sender. A choice with endpoints is remembered."""
+        first = self._by_key.get(curve)
         if curve not in self.shared or source is None:
             return first
         linked, starts = source.linked.get(curve, (None, 0))
@@ -214,10 +210,10 @@ class Network:
     def holders(self, curve: bytes, endpoints: tuple[Endpoint, ...], source: Station) -> list[Station]:
         """All other hosts with this key that have a connection with `source`, or else the host at the endpoints."""
         if curve in self.shared:
-            with_key = (one for one in self._named.values() if one.curve == curve)
+            with_key = (one for one in self._by_name.values() if one.curve == curve)
             connected = [one for one in with_key if one.is_connected(source)]
         else:
-            connected = [one for one in (self._stations.get(curve),) if one is not None and source.is_connected(one)]
+            connected = [one for one in (self._by_key.get(curve),) if one is not None and source.is_connected(one)]
         dialled = (self._by_address.get(endpoint.host) for endpoint in endpoints)
         found = connected or [one for one in dialled if one is not None and one.curve == curve][:1]
         return [one for one in found if one is not source]
@@ -232,7 +228,7 @@ class Network:
         station.state, station.receiver = State.REFUSING, None
         for name in sorted(station.watchers):
             watcher = station.watchers[name]
-            if (other := self._named.get(name)) is not None and not self._cut_off(station, other):
+            if (other := self._by_name.get(name)) is not None and not self._is_blocked(station, other):
                 self.runtime.call(self.runtime.time + self.latency(), watcher.connection_reset, station.curve)
         station.connections.clear()
 
@@ -242,14 +238,13 @@ class Network:
         station.connections.clear()
 
     def forget(self, station: Station) -> None:
-        """The connections of a host are gone without notice. The next host that sends something makes a new one, if it
-        can."""
-        for other in self._named.values():
+        """Drop a host's connections silently, as a NAT rebinding does. The next message reconnects if it can."""
+        for other in self._by_name.values():
             other.connections.pop(station.curve, None)
         station.connections.clear()
 
     def move(self, station: Station, address: str | None = None, *addresses: str) -> None:
-        """A host that can be dialled has another address from now on, and has lost its connections."""
+        """Give a host new addresses, and drop its connections."""
         self.set_addresses(station, () if address is None else (address, *addresses))
         self.endpoints_change = True
         self.forget(station)
@@ -263,16 +258,16 @@ class Network:
         return found.name if found is not None else None
 
     def key_of(self, name: str) -> bytes:
-        return self._named[name].curve
+        return self._by_name[name].curve
 
     def partition(self, *groups: Iterable[bytes]) -> None:
         """Separate groups of CURVE keys, so that they cannot reach each other. All hosts that are in no group are one
         more group."""
-        for station in self._named.values():
+        for station in self._by_name.values():
             station.side = 0
         for number, group in enumerate(groups, start=1):
             for curve in group:
-                self._stations[curve].side = number
+                self._by_key[curve].side = number
 
     def set_link(self, station: Station, **faults: Any) -> None:
         """Change these fields of a host's `Link`."""
@@ -281,7 +276,7 @@ class Network:
         self.slow |= 2 * link.delay >= SLOW
 
     def separate(self, pairs: Iterable[tuple[str, str]]) -> None:
-        """These pairs of hosts have no address family in common."""
+        """Block these pairs permanently, because they have no address family in common."""
         self.apart = frozenset(direction for one, other in pairs for direction in ((one, other), (other, one)))
         self.blocked |= self.apart
 
@@ -290,7 +285,7 @@ class Network:
         self.partition()
         self.blocked = set(self.apart)
 
-    def _cut_off(self, source: Station, target: Station) -> bool:
+    def _is_blocked(self, source: Station, target: Station) -> bool:
         if source.link is not None and (source.link.cut or source.link.mute):
             return True
         if target.link is not None and (target.link.cut or target.link.deaf):
@@ -301,16 +296,16 @@ class Network:
 
     def connects(self, name: str, other: str) -> bool:
         """Whether packets between two hosts pass in both directions, even if nothing listens there."""
-        source, target = self._named[name], self._named[other]
+        source, target = self._by_name[name], self._by_name[other]
         if State.OFF in (source.state, target.state):
             return False
         if (source.link and source.link.loss >= 1) or (target.link and target.link.loss >= 1):
             return False
-        return not self._cut_off(source, target) and not self._cut_off(target, source)
+        return not self._is_blocked(source, target) and not self._is_blocked(target, source)
 
     def latency(self) -> float:
-        """The latency of one message in one direction, in seconds."""
-        return self._latencies[int(self._draw() * _DRAWS)]
+        """Sample a one-way latency, in seconds."""
+        return self._latencies[int(self._random() * _QUANTILES)]
 
     def probe(self, source: Station, curve: bytes, endpoints: tuple[Endpoint, ...]) -> State:
         """The result of dialling a host. A host that cannot be reached in both directions seems to be off."""
@@ -318,12 +313,12 @@ class Network:
         stations = [self._by_address.get(endpoint.host) for endpoint in endpoints]
         if target is None or not any(station is not None and station.curve == curve for station in stations):
             return State.OFF
-        if self._cut_off(source, target) or self._cut_off(target, source):
+        if self._is_blocked(source, target) or self._is_blocked(target, source):
             return State.OFF
         return target.state
 
     def send(self, source: Station, target: Station, mesh: str, channel: Channel, payload: bytes) -> None:
-        """Send one message. Faults may keep it from arriving."""
+        """Send one message, subject to the current faults."""
         source.messages += 1
         source.volume += HEARTBEAT_BYTES if payload[:1] == HEARTBEAT_KIND else len(payload) + OVERHEAD
         if self.recorder is not None:
@@ -331,47 +326,50 @@ class Network:
         if self.shared and source.curve in self.shared:
             target.last_sender[source.curve] = source
             if source.is_connected(target):
-                # The connection of another host with this key has not ended this one.
+                # A connection from another host with the same key does not replace this one.
                 target.connections[source.curve] = source.starts
-        if target.receiver is None or self._cut_off(source, target):
+        if target.receiver is None or self._is_blocked(source, target):
             return
-        draw = self._draw
-        if self.loss and draw() < self.loss:
+        random = self._random
+        if self.loss and random() < self.loss:
             return
-        delay = self._latencies[int(draw() * _DRAWS)]
+        delay = self._latencies[int(random() * _QUANTILES)]
         for link in (source.link, target.link):
             if link is not None:
-                if link.loss and draw() < link.loss:
+                if link.loss and random() < link.loss:
                     return
                 delay += link.delay
         time = self.runtime.time
         if not source.is_connected(target):
-            if self._cut_off(target, source):
+            if self._is_blocked(target, source):
                 return
-            source.connections[target.curve] = target.starts
-            target.connections[source.curve] = source.starts
-            source.opening[target.curve] = target.opening[source.curve] = time + delay * HANDSHAKE_TRIPS
-            if self.slow:
-                for one, other in ((source, target), (target, source)):
-                    if one.receiver is not None:
-                        one.receiver.connection_measured(other.curve, RoundTrip(2 * delay))
+            self._connect(source, target, delay)
         if source.opening and (opened := source.opening.get(target.curve)) is not None:
             if opened > time:
                 delay += opened - time
             else:
                 del source.opening[target.curve]
-        if self.reordered and draw() < self.reordered:
-            delay *= 1.0 + draw() * MAX_REORDER_FACTOR
+        if self.reordered and random() < self.reordered:
+            delay *= 1.0 + random() * MAX_REORDER_FACTOR
         self.runtime.call(time + delay, _arrive, (target, source.curve, mesh, channel, payload))
-        if self.duplicate and draw() < self.duplicate:
+        if self.duplicate and random() < self.duplicate:
             self.runtime.call(time + delay + self.latency(), _arrive, (target, source.curve, mesh, channel, payload))
+
+    def _connect(self, source: Station, target: Station, delay: float) -> None:
+        source.connections[target.curve] = target.starts
+        target.connections[source.curve] = source.starts
+        source.opening[target.curve] = target.opening[source.curve] = self.runtime.time + delay * HANDSHAKE_TRIPS
+        if self.slow:
+            for one, other in ((source, target), (target, source)):
+                if one.receiver is not None:
+                    one.receiver.connection_measured(other.curve, RoundTrip(2 * delay))
 
 
 @cache
 def _quantiles(median: float, sigma: float) -> tuple[float, ...]:
     """Quantiles of a lognormal distribution. Choosing one at random is faster than drawing from the distribution."""
     quantile = NormalDist().inv_cdf
-    return tuple(median * exp(sigma * quantile((k + 0.5) / _DRAWS)) for k in range(_DRAWS))
+    return tuple(median * exp(sigma * quantile((k + 0.5) / _QUANTILES)) for k in range(_QUANTILES))
 
 
 def _arrive(arrival: tuple[Station, bytes, str, Channel, bytes]) -> None:

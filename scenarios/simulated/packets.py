@@ -1,8 +1,8 @@
-"""Follows packets through a simulated world, step by step, through the interfaces exactly as they are set.
+"""Simulates IPv6 forwarding through the WireGuard interfaces of all hosts, using only their applied configuration.
 
-`tunnels` decides which host gets a packet to a peer. Without it, that is the host that has the peer's key. As in
-WireGuard, a host accepts a packet from a tunnel only if it would send to the packet's source through the same tunnel.
-Then its kernel routes decide, and then the allowed IPs of the interface. The beliefs of the daemons play no role.
+At each hop, the kernel routes select an interface, and its allowed IPs select a peer (cryptokey routing). The next host
+accepts the packet only if the source is in the sender's allowed IPs. A `Find` callback decides which host receives
+packets for a peer. By default it is the host with the peer's key.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from smeg.model.tunnels.interface import InterfaceState, WgPeer
 MAX_HOPS = 64
 """The hop limit of Linux."""
 Find = Callable[[str, WgPeer], str | None]
-"""Finds the host that gets what a host sends to one of its peers."""
+"""Returns the host that receives the packets that a host sends to one of its WireGuard peers."""
 
 
 class End(StrEnum):
@@ -27,7 +27,7 @@ class End(StrEnum):
     NOBODY_THERE = "there is no host at its endpoint"
     DEAD = "dead"
     NOT_ACCEPTED = "not taken"
-    """A host got it from a tunnel from which it does not accept this source address."""
+    """The source address is not in the sending peer's allowed IPs."""
     LOOP = "loop"
 
 
@@ -37,11 +37,11 @@ class Walk:
     hosts: tuple[str, ...]
     """The hosts that the packet passed, the sender first."""
     keys: tuple[bytes, ...] = ()
-    """The WireGuard key of each host that passed it on."""
+    """The WireGuard public key of the sender of each hop."""
 
 
 class PrefixTable:
-    """Maps prefixes to values. The longest match counts."""
+    """A longest-prefix match table."""
 
     def __init__(self, entries: Iterable[tuple[IPv6Network, bytes]]) -> None:
         self._by_length: dict[int, dict[int, bytes]] = {}
@@ -66,19 +66,20 @@ class Interface:
     main: PrefixTable
     unmarked: PrefixTable
     own: PrefixTable
-    """Kernel routes. The values have no meaning."""
+    """The kernel routes in the main table, in the table for packets without a firewall mark, and in the table for
+    packets from the host's own addresses. The values are unused."""
     addresses: frozenset[int]
-    beyond: frozenset[tuple[IPv6Network, bytes]]
-    """The prefixes that are larger than a single address, and the WireGuard keys of their peers."""
+    subnets: frozenset[tuple[IPv6Network, bytes]]
+    """The allowed IPs other than /128, each with the key of its peer."""
 
     @classmethod
     def of(cls, state: InterfaceState) -> Interface:
         peers = [(prefix, key) for key, peer in state.peers.items() for prefix in peer.allowed_ips]
         routes = (state.routes, state.unmarked_routes, state.own_routes)
         main, unmarked, own = (PrefixTable((prefix, b"") for prefix in table) for table in routes)
-        beyond = frozenset((prefix, key) for prefix, key in peers if prefix.prefixlen < 128)
+        subnets = frozenset((prefix, key) for prefix, key in peers if prefix.prefixlen < 128)
         addresses = frozenset(int(address.ip) for address in state.addresses)
-        return cls(state, PrefixTable(peers), main, unmarked, own, addresses, beyond)
+        return cls(state, PrefixTable(peers), main, unmarked, own, addresses, subnets)
 
 
 class Packets:
@@ -92,15 +93,15 @@ class Packets:
         self._indexed: dict[tuple[str, str], Interface] = {}
 
     def put(self, host: str, mesh: str, state: InterfaceState) -> None:
-        """Set what the interface of a host in a mesh looks like now."""
+        """Store the current state of a host's interface in a mesh."""
         self.states.setdefault(host, {})[mesh] = state
         self.owners[mesh, state.public_key] = host
 
     def moved(self, host: str, mesh: str, state: InterfaceState) -> list[IPv6Network]:
-        """Like `put`. Returns the prefixes that the interface now gives to another peer than before."""
-        before = self._interface(host, mesh).beyond if mesh in self.states.get(host, {}) else frozenset()
+        """Like `put`, but returns the subnets that are new or now routed to another peer."""
+        before = self._interface(host, mesh).subnets if mesh in self.states.get(host, {}) else frozenset()
         self.put(host, mesh, state)
-        return sorted({prefix for prefix, _ in self._interface(host, mesh).beyond - before})
+        return sorted({prefix for prefix, _ in self._interface(host, mesh).subnets - before})
 
     def _interface(self, host: str, mesh: str) -> Interface:
         state = self.states[host][mesh]
@@ -113,7 +114,7 @@ class Packets:
         return {mesh: self._interface(host, mesh) for mesh in self.states.get(host, {})}
 
     def remove(self, host: str) -> None:
-        """A host has no interface any more."""
+        """Remove all interfaces of a host."""
         self.states.pop(host, None)
 
     def remove_interface(self, host: str, key: bytes) -> None:
@@ -122,11 +123,8 @@ class Packets:
         }
 
     def find_loop(self, at: str, to: IPv6Address) -> tuple[str, ...]:
-        """The hosts on the path of a packet that passes the host `at` and then goes in a circle. Empty if it does not.
-
-        This looks only at what each host forwards. WireGuard also checks the source of a packet, which would end some
-        of these circles.
-        """
+        """The path of a packet from the host `at` if it runs into a routing loop, otherwise empty. This ignores
+        WireGuard's source check, which would break some loops."""
         hosts, target = [at], int(to)
         while len(hosts) <= MAX_HOPS:
             devices = self._interfaces(hosts[-1])
@@ -134,11 +132,11 @@ class Packets:
                 break
             mesh = _route(devices, 0, target)
             found = devices[mesh].allowed.find(target) if mesh is not None else None
-            following = self.owners.get((mesh, found[1])) if mesh is not None and found is not None else None
-            if following is None:
+            next_host = self.owners.get((mesh, found[1])) if mesh is not None and found is not None else None
+            if next_host is None:
                 break
-            hosts.append(following)
-            if following in hosts[:-1]:
+            hosts.append(next_host)
+            if next_host in hosts[:-1]:
                 return tuple(hosts)
         return ()
 
@@ -147,55 +145,56 @@ class Packets:
         at, hosts, origin, target = sender, [sender], int(source), int(to)
         keys: list[bytes] = []
 
-        def ended(end: End) -> Walk:
+        def finish(end: End) -> Walk:
             return Walk(end, tuple(hosts), tuple(keys))
 
         while True:
             devices = self._interfaces(at)
             if any(target in device.addresses for device in devices.values()):
-                return ended(End.ARRIVED)
+                return finish(End.ARRIVED)
             mesh = _route(devices, origin, target)
             if mesh is None:
-                return ended(End.NO_ROUTE)
+                return finish(End.NO_ROUTE)
             own, found = devices[mesh].state, devices[mesh].allowed.find(target)
             if found is None:
-                return ended(End.NO_TUNNEL)
+                return finish(End.NO_TUNNEL)
             peer = own.peers[found[1]]
-            following = self._following(at, mesh, peer)
-            while following is not None and (
-                relayed := self._relayed(following, mesh, own.public_key, peer.public_key)
+            next_host = self._next_host(at, mesh, peer)
+            while next_host is not None and (
+                relayed := self._relay_peer(next_host, mesh, own.public_key, peer.public_key)
             ):
-                hosts.append(following)
+                hosts.append(next_host)
                 keys.append(own.public_key)
-                following = self._following(following, mesh, relayed) if len(hosts) <= MAX_HOPS else None
-            if following is None:
-                return ended(End.NOBODY_THERE)
-            hosts.append(following)
+                next_host = self._next_host(next_host, mesh, relayed) if len(hosts) <= MAX_HOPS else None
+            if next_host is None:
+                return finish(End.NOBODY_THERE)
+            hosts.append(next_host)
             keys.append(own.public_key)
-            if following in hosts[:-1] or len(hosts) > MAX_HOPS:
-                return ended(End.LOOP)
-            state = self.states.get(following, {}).get(mesh)
+            if next_host in hosts[:-1] or len(hosts) > MAX_HOPS:
+                return finish(End.LOOP)
+            state = self.states.get(next_host, {}).get(mesh)
             if state is None or state.public_key != peer.public_key:
-                return ended(End.DEAD)
-            expected = self._interface(following, mesh).allowed.find(origin)
+                return finish(End.DEAD)
+            expected = self._interface(next_host, mesh).allowed.find(origin)
             if expected is None or expected[1] != own.public_key:
-                return ended(End.NOT_ACCEPTED)
-            at = following
+                return finish(End.NOT_ACCEPTED)
+            at = next_host
 
-    def _relayed(self, at: str, mesh: str, sender: bytes, to: bytes) -> WgPeer | None:
-        """The peer of a host to which it passes on a packet without decrypting it. None if the packet is for itself."""
+    def _relay_peer(self, at: str, mesh: str, sender: bytes, to: bytes) -> WgPeer | None:
+        """The peer to which the host `at` relays a packet without decrypting it. None if it does not relay the
+        packet."""
         state = self.states.get(at, {}).get(mesh)
         if state is None or state.public_key == to or sender not in state.peers:
             return None
         return state.peers.get(to)
 
-    def _following(self, at: str, mesh: str, peer: WgPeer) -> str | None:
+    def _next_host(self, at: str, mesh: str, peer: WgPeer) -> str | None:
         return self._find(at, peer) if self._find is not None else self.owners.get((mesh, peer.public_key))
 
 
 def _route(devices: Mapping[str, Interface], origin: int, target: int) -> str | None:
-    """The mesh whose interface the kernel uses. First come the rules for the host's own addresses, then the main table
-    without its default route, then the table for unmarked packets."""
+    """The mesh whose interface the kernel selects. The policy routing rules for the host's own addresses come first,
+    then the main table without its default route, then the table for unmarked packets."""
     for mesh, device in devices.items():
         if origin in device.addresses and device.own.find(target) is not None:
             return mesh

@@ -1,5 +1,5 @@
-"""Makes a simulated mesh of thousands at once, as if it had existed for a long time. The first host founded it, and
-invited the others."""
+"""Creates a simulated mesh with thousands of members at once, by writing its signed documents to the hosts' disks. The
+first host is the founder."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 
 CONTACTS = 8
+"""The number of peers that each host stores as bootstrap contacts."""
 
 
 def populate(
@@ -35,30 +36,30 @@ def populate(
     - `extra`: additional fields for the records of some hosts
     """
     first, *others = hosts
-    outside = set(clients)
+    client_hosts = set(clients)
     signer = MeshDocuments(name, first.identity, first.curve, len(hosts), WALL_START, first.runtime.entropy, trusted)
     founded = signer.mesh
-    rings = Rings.of(tuple(sorted(host.key for host in hosts if host not in outside)))
+    rings = Rings.of(tuple(sorted(host.key for host in hosts if host not in client_hosts)))
     documents = [*signer.shared, *signer.confirm(host.key for host in others)]
     record = signer.record(first.name, first.address, signer.credential, first.identity, NodeRole.PEER)
     documents.append(record)
     stored = {first: replace(founded, documents=tuple(documents))}
     for host in others:
-        role = NodeRole.CLIENT if host in outside else NodeRole.PEER
+        role = NodeRole.CLIENT if host in client_hosts else NodeRole.PEER
         wireguard = new_secret(host.runtime.entropy)
         expires = WALL_START + certified[host] if certified and host in certified else None
         certificate, credential = signer.admit(
             host.key, x25519_public(wireguard), x25519_public(host.curve), role, expires
         )
         via = rings.preferred_peers(host.key)[:1] if role is NodeRole.CLIENT else ()
-        more = (extra or {}).get(host)
-        record = signer.record(host.name, host.address, credential.hash, host.identity, role, via, more)
+        extra_fields = (extra or {}).get(host)
+        record = signer.record(host.name, host.address, credential.hash, host.identity, role, via, extra_fields)
         documents += [certificate.raw, credential.raw, record]
         admission = (*signer.shared, certificate.raw, credential.raw)
         mesh = StoredMesh(founded.id, name, founded.root, name, WIREGUARD_PORT, wireguard, admission)
         stored[host] = replace(mesh, documents=(*admission, record))
     world.know(founded.id, documents)
-    peers = [host for host in hosts if host not in outside][:CONTACTS]
+    peers = [host for host in hosts if host not in client_hosts][:CONTACTS]
     contacts = tuple(Contact(host.station.curve, (Endpoint(host.address, GOSSIP_PORT),)) for host in peers)
     for host in hosts:
         host.disk.save_mesh(replace(stored[host], contacts=contacts))

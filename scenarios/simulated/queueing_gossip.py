@@ -1,4 +1,4 @@
-"""The Gossip actor of a simulated host with a processor. Reading and sending take time, so messages wait in queues."""
+"""Emulates the Gossip actor on a host with a modelled CPU: reading and sending cost time, so messages queue up."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ Arrival = tuple[bytes, str, m.Channel, bytes]
 
 
 class UnreadMessages:
-    """What waits in the kernel and in libzmq. A full queue drops what arrives."""
+    """The receive queues of the kernel and libzmq. A full queue drops new messages."""
 
     def __init__(self, most_datagrams: int) -> None:
         self._most_datagrams = most_datagrams
         self._datagrams: list[Arrival] = []
         self._connections: dict[bytes, deque[Arrival]] = {}
-        """Only those with messages, in the order of their turns."""
+        """The non-empty queues by the sender's CURVE key, in round-robin order."""
 
     def __bool__(self) -> bool:
         return bool(self._datagrams or self._connections)
@@ -59,10 +59,10 @@ class UnreadMessages:
         taken, self._datagrams = self._datagrams, []
         return taken
 
-    def take_messages(self, most: int) -> list[Arrival]:
-        """One message from each connection in turn."""
+    def take_messages(self, limit: int) -> list[Arrival]:
+        """Take messages round-robin from the connections."""
         taken: list[Arrival] = []
-        while self._connections and len(taken) < most:
+        while self._connections and len(taken) < limit:
             curve = next(iter(self._connections))
             queue = self._connections.pop(curve)
             taken.append(queue.popleft())
@@ -76,7 +76,7 @@ def is_datagram(channel: m.Channel, payload: bytes) -> bool:
 
 
 class QueueingGossip(SimulatedGossip):
-    """`size` is the host's usual share of a core. Its batches and its buffer for datagrams shrink with it, so that a
+    """`size` is the host's normal fraction of a core. Batch sizes and the datagram buffer scale with it, so that a
     small host with few clients behaves like a whole core with many."""
 
     def __init__(
@@ -123,17 +123,17 @@ class QueueingGossip(SimulatedGossip):
         return out
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        """Read a batch and send a slice. The next round begins when the processor has done this work."""
+        """Read one batch and send one batch. The next round starts when the CPU has done this work."""
         self._catch_ups.after_send(self._unread.connections, schedule.now)
         out = self._read_connections(schedule.now) if self._unread.connections else []
-        answers = self._catch_ups.poll_replies(self._batch, is_more_waiting=bool(self._unread.connections))
+        replies = self._catch_ups.poll_replies(self._batch, is_more_waiting=bool(self._unread.connections))
         if self._queue:
-            self._send_slice(schedule.now)
+            self._send_batch(schedule.now)
         if self._unread:
             out += self._read_datagrams()
         if self._unread or self._queue or self._catch_ups.has_pending:
             schedule.wake_at(schedule.now)
-        return [*out, *answers]
+        return [*out, *replies]
 
     def end(self) -> None:
         self._send_all(self.runtime.now())
@@ -154,35 +154,35 @@ class QueueingGossip(SimulatedGossip):
         datagrams = self._unread.take_datagrams()
         self._processor.charge(self, costs.DATAGRAM * len(datagrams))
         senders: dict[tuple[str, bytes], list[NodeKey]] = {}
-        for beat in self._accept(datagrams):
-            if beat.sender is not None:
-                senders.setdefault((beat.mesh, beat.payload), []).append(beat.sender)
+        for heartbeat in self._accept(datagrams):
+            if heartbeat.sender is not None:
+                senders.setdefault((heartbeat.mesh, heartbeat.payload), []).append(heartbeat.sender)
         return [m.HeartbeatsReceived(mesh, payload, tuple(keys)) for (mesh, payload), keys in senders.items()]
 
     def _accept(self, arrivals: list[Arrival]) -> Iterator[m.Received]:
         for arrival in arrivals:
-            self._connect(arrival[0])
+            self._charge_handshake(arrival[0])
             if (received := self._identify(*arrival)) is not None:
                 yield received
 
-    def _connect(self, curve: bytes) -> None:
+    def _charge_handshake(self, curve: bytes) -> None:
         if curve not in self._connected:
             self._connected.add(curve)
             self._processor.charge("libzmq", costs.HANDSHAKE)
 
-    def _send_slice(self, now: float) -> None:
+    def _send_batch(self, now: float) -> None:
         for message in self._queue.take(self._batch):
             super().handle(message, now)
 
     def _send_all(self, now: float) -> None:
         while self._queue:
-            self._send_slice(now)
+            self._send_batch(now)
 
     def _transmit(self, target: Station, mesh: str, channel: m.Channel, payload: bytes) -> None:
-        self._connect(target.curve)
+        self._charge_handshake(target.curve)
         self._processor.charge(self, costs.DATAGRAM if is_datagram(channel, payload) else costs.TRANSFER)
         super()._transmit(target, mesh, channel, payload)
 
 
 class FutureVersionQueueingGossip(FutureVersionGossip, QueueingGossip):
-    """The Gossip actor of a later version on a host with a processor."""
+    """Emulates a future version on a host with a modelled CPU."""

@@ -1,4 +1,5 @@
-"""A host of a simulated scenario. It starts and ends its daemon, moves, and keeps what the daemon reports."""
+"""Extends the simulator's `Host` for scenario scripts: restarts its daemon, injects host faults, and records the
+daemon's view of each mesh for the checks."""
 
 from __future__ import annotations
 
@@ -41,11 +42,11 @@ RECONNECT_DELAY = 2.0
 
 @dataclass(slots=True)
 class MeshReports:
-    """The last messages about one mesh that a daemon has sent to its console."""
+    """A daemon's latest view of one mesh, from the messages to its control actor (the console)."""
 
     members: Members = field(default_factory=Members)
     list_tag: bytes = b""
-    """Identifies the list of all members, hidden or not."""
+    """A digest of the member list, including hidden members."""
     silent: frozenset[NodeKey] = frozenset()
     pruned: frozenset[NodeKey] = frozenset()
     leader: NodeKey | None = None
@@ -64,8 +65,8 @@ class SimulatedHost(Host):
         observe: Callable[[SimulatedHost, Message], None],
         make_interface: Callable[[str], SimulatedInterface] | None,
     ) -> None:
-        """`observe` gets each message to the console before the host handles it. Without `make_interface` the daemon
-        plans no interfaces, which would cost the most with thousands of hosts."""
+        """`observe` sees each message to the console first. Without `make_interface`, the daemon computes no WireGuard
+        configuration, which dominates the cost with thousands of hosts."""
         super().__init__(world, number, name)
         self.mesh_views: dict[str, MeshReports] = {}
         """By mesh id."""
@@ -73,11 +74,11 @@ class SimulatedHost(Host):
         self._adoptable: dict[bytes, SimulatedInterface] = {}
         """The interfaces that the next daemon takes over, by public key."""
         self.internet: Internet | None = None
-        """Set only if the paths of packets depend on the networks."""
+        """Set only if the script needs NATs, firewalls or address families."""
         self.has_rules = False
-        """Whether the script has rules. Only then does the daemon have the actor that enforces them."""
+        """Whether the script uses access rules (ACL). Only then does the daemon run the actor that enforces them."""
         self.has_documents = True
-        """Whether its disk has the documents that all members know from the start."""
+        """Whether the daemon starts with the pre-populated documents of its meshes (`World.know`)."""
         self.is_later_version = False
         self.processor: Processor | None = None
         """None if the work of its daemon takes no time."""
@@ -89,19 +90,19 @@ class SimulatedHost(Host):
         self._make_interface = make_interface
         self._probe_succeeds = True
         self._tables: dict[str, DryRunRulesTable] = {}
-        """The tables with the rules, by interface. They outlive the daemon."""
+        """The fake nftables tables with the access rules, by interface. They outlive the daemon."""
         self._interface_names: dict[str, str] = {}
         """By mesh id."""
         self._paths: dict[str, dict[str, str]] = {}
         """The results of `paths` since the dashboard last changed, by mesh id."""
         self._pending: dict[int, Callable[[m.Reply], None]] = {}
-        self._ending = False
+        self._stopping = False
         self._restart_pending = False
-        self._moves = 0
-        self._deepest = 0
+        self._address_changes = 0
+        self._peak_inbox = 0
         """The most messages that waited for one actor of an earlier daemon."""
         self._dialled: set[SimulatedHost] = set()
-        """Hosts with which a connection may be made at this moment."""
+        """The hosts to which a connection attempt may be in progress."""
         if make_interface is None:
             self._device = NullDevice
 
@@ -111,7 +112,7 @@ class SimulatedHost(Host):
             optional[ActorKind.PROBER] = OptionalActor(self._prober)
         if self.has_rules:
             optional[ActorKind.RULES] = OptionalActor(self._rules)
-        environment = replace(super()._environment(settings), document_store=self._ledger, optional=optional)
+        environment = replace(super()._environment(settings), document_store=self._document_store, optional=optional)
         return environment if self._underlay is None else replace(environment, underlay=self._underlay)
 
     def attach(self, wireguard: WireGuard) -> None:
@@ -125,7 +126,7 @@ class SimulatedHost(Host):
     def addresses(self) -> tuple[str, ...]:
         return self.internet.sites[self.name].addresses if self.internet is not None else (self.address,)
 
-    def _ledger(self, mesh: str) -> DocumentStore:
+    def _document_store(self, mesh: str) -> DocumentStore:
         return self.world.store(mesh) if self.has_documents else DocumentStore(mesh, self.world.verifier)
 
     def add_processor(self, usual_share: float) -> None:
@@ -134,16 +135,16 @@ class SimulatedHost(Host):
         self._usual_share = usual_share
 
     def throttle(self, share: float | None) -> None:
-        """Give the host this share of a core, or its usual share."""
+        """Give the host this fraction of a core. None restores its normal share."""
         assert self.processor is not None, "all hosts of a script that throttles have one"
         self.processor.set_share(share or self._usual_share)
 
     def _gossip(self, keys: Keys) -> Actor:
-        place = self._runtime, self.world.network, self.station
+        common_args = self._runtime, self.world.network, self.station
         if self.processor is None:
-            return (FutureVersionGossip if self.is_later_version else SimulatedGossip)(*place, *self.addresses)
+            return (FutureVersionGossip if self.is_later_version else SimulatedGossip)(*common_args, *self.addresses)
         kind = FutureVersionQueueingGossip if self.is_later_version else QueueingGossip
-        return kind(*place, *self.addresses, processor=self.processor, size=self._usual_share)
+        return kind(*common_args, *self.addresses, processor=self.processor, size=self._usual_share)
 
     def _prober(self, keys: Keys) -> Actor:
         return Prober(self._runtime, self._probe_succeeds)
@@ -166,42 +167,42 @@ class SimulatedHost(Host):
         self.interfaces.append(interface)
         return interface
 
-    def begin(self) -> None:
-        """Start the daemon, unless it is up. If it is just ending, it is started after that."""
-        if self.console is not None and not self._ending:
+    def start_daemon(self) -> None:
+        """Start the daemon unless it is up. If it is shutting down, it is started after its exit."""
+        if self.console is not None and not self._stopping:
             return
-        if self._ending and not self.ended:
+        if self._stopping and not self.ended:
             self._restart_pending = True
-            self.world.runtime.at(self.world.runtime.time + 0.1, self._retry_begin)
+            self.world.runtime.at(self.world.runtime.time + 0.1, self._retry_start)
             return
-        self._ending = self._restart_pending = False
-        self._deepest = self.deepest_queue()
+        self._stopping = self._restart_pending = False
+        self._peak_inbox = self.deepest_queue()
         self._runtime.crash()
         self._clear_state()
         self.console = None
         self.start(**self.arguments)
 
     def begin_on_old_interfaces(self) -> None:
-        """Start a daemon that takes over the interfaces of a killed one. After `begin` it makes new ones."""
+        """Start a daemon that adopts the interfaces of a killed one, instead of creating new ones."""
         self._adoptable = {interface.read().public_key: interface for interface in self.interfaces if interface.up}
         self.interfaces = []
         if self.internet is not None:
             self.internet.sites[self.name].recent_addresses.clear()
-        self.begin()
+        self.start_daemon()
 
-    def _retry_begin(self) -> None:
+    def _retry_start(self) -> None:
         if self._restart_pending:
-            self.begin()
+            self.start_daemon()
 
-    def end(self) -> None:
-        """End the daemon like SIGINT."""
-        if self.console is not None and not self._ending:
-            self._ending = True
+    def stop_daemon(self) -> None:
+        """Stop the daemon gracefully, like SIGINT."""
+        if self.console is not None and not self._stopping:
+            self._stopping = True
             self.shut_down()
 
     def kill_daemon(self) -> None:
-        self._deepest = self.deepest_queue()
-        self._ending = self._restart_pending = False
+        self._peak_inbox = self.deepest_queue()
+        self._stopping = self._restart_pending = False
         self.kill()
         self.console = None
 
@@ -217,9 +218,10 @@ class SimulatedHost(Host):
         self.interfaces.clear()
         self.mesh_views.clear()
 
-    def become(self, other: SimulatedHost) -> None:
-        """Become a copy of another host, but keep the address. Raises `LocalError` while the daemon is up."""
-        if self.console is not None and not (self._ending and self.ended):
+    def clone_from(self, other: SimulatedHost) -> None:
+        """Clone another host's disk and configuration, but keep the address. Raises `LocalError` if the daemon is
+        up."""
+        if self.console is not None and not (self._stopping and self.ended):
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
         self.kill_daemon()
         self.disk, self.has_documents = other.disk.copy(), other.has_documents
@@ -228,8 +230,8 @@ class SimulatedHost(Host):
 
     def move(self) -> None:
         """Give the host another address in the underlay. The kernel reports this to a running daemon."""
-        self._moves += 1
-        self.address = f"10.{128 + self._moves % 128}.{self.number >> 8 & 255}.{self.number & 255}"
+        self._address_changes += 1
+        self.address = f"10.{128 + self._address_changes % 128}.{self.number >> 8 & 255}.{self.number & 255}"
         if self.internet is not None:
             site = self.internet.sites[self.name]
             site.addresses = (self.address, *(one for one in site.addresses if ":" in one))
@@ -242,15 +244,15 @@ class SimulatedHost(Host):
             actor.address.tell(Moved(self.addresses))
 
     def dial(self, other: SimulatedHost) -> None:
-        """This host sends something to another, with which it may have no connection yet. If a client gets a new
-        connection, it is notified, so that it wakes its tunnels."""
+        """Note that this client sends to another host. If that opens a new connection, the daemon is notified, so that
+        it refreshes its tunnels."""
         if not self.station.is_connected(other.station) and other not in self._dialled:
             self._dialled.add(other)
             self.world.runtime.call(self.world.runtime.time + RECONNECT_DELAY, self._check_connection, other)
 
     def packet_passed(self, *addresses: IPv6Address) -> None:
-        """A packet with these addresses has passed an interface. The first one after a while wakes the WireGuard device
-        actor."""
+        """Record the addresses of a tunnelled packet. The first one since the daemon last read them wakes the WireGuard
+        device actor."""
         assert self.internet is not None
         recent = self.internet.sites[self.name].recent_addresses
         if not recent:
@@ -272,15 +274,15 @@ class SimulatedHost(Host):
 
     def deepest_queue(self) -> int:
         """The most messages that ever waited for one actor of this host."""
-        return max(self._deepest, self.runtime.deepest_inbox)
+        return max(self._peak_inbox, self.runtime.deepest_inbox)
 
-    def request(self, answered: Callable[[m.Reply], None], command: str, **arguments: Any) -> None:
+    def request(self, on_reply: Callable[[m.Reply], None], command: str, **arguments: Any) -> None:
         """Send a request to the daemon, without waiting for the answer. Raises `LocalError` if the daemon is not up."""
-        if self.console is None or self._ending:
+        if self.console is None or self._stopping:
             raise LocalError("daemon-down", f"{self.name} was asked to {command} while its daemon is down")
-        self._ticket += 1
-        self._pending[self._ticket] = answered
-        self.console.tell(m.Request(self._ticket, command, arguments))
+        self._last_request_id += 1
+        self._pending[self._last_request_id] = on_reply
+        self.console.tell(m.Request(self._last_request_id, command, arguments))
 
     def set_probe_target(self, exists: bool) -> None:
         self._probe_succeeds = exists

@@ -1,7 +1,7 @@
-"""The simulated world: real actors in virtual time, on simulated hosts and a simulated network.
+"""Runs the daemon's real actors in a deterministic discrete-event simulation, with virtual time and a fake network.
 
-A `World` has hosts. A `Host` runs the actors of one daemon, with a disk that survives crashes and an interface that is
-only remembered. Everything follows from the seed.
+A `World` has the clock, the network and the hosts. A `Host` runs the actors of one daemon, with an in-memory disk that
+survives crashes, and a dry-run WireGuard interface. All randomness comes from the seed.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from smeg.membership.document_store import DocumentStore
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
 
-_OF_ENVIRONMENT = ("handshake_interval", "fast_detection", "protocol")
+_ENVIRONMENT_KEYS = ("handshake_interval", "fast_detection", "protocol")
 
 
 @accepts_legacy_arguments
@@ -64,9 +64,11 @@ class Host:
         self.address = f"10.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
         self.replies: dict[int, m.Reply] = {}
         self.console: Address | None = None
+        """The address of the fake control actor, which takes requests. None until the daemon has started."""
         self.dashboard: Dashboard
         self.ended: list[Problem | None] = []
-        self._ticket = 0
+        """Gets an entry when the daemon exits: its problem, or None after a clean exit."""
+        self._last_request_id = 0
         self._runtime: VirtualHost = world.runtime.host(self.name)
         entropy = self._runtime.entropy
         self.identity, self.curve = new_secret(entropy), new_secret(entropy)
@@ -81,7 +83,7 @@ class Host:
         return self._runtime
 
     def start(self, **settings: Any) -> None:
-        """Start the daemon. `settings` are arguments of `_config`, or one of `_OF_ENVIRONMENT`."""
+        """Start the daemon. `settings` are arguments of `_config`, or among `_ENVIRONMENT_KEYS`."""
         self.ended.clear()
         environment = self._environment({**self.world.settings, **settings})
         self._config = environment.config
@@ -92,7 +94,7 @@ class Host:
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         world = self.world
         keys = dict(settings)
-        special = {name: keys.pop(name) for name in _OF_ENVIRONMENT if name in keys}
+        environment_args = {name: keys.pop(name) for name in _ENVIRONMENT_KEYS if name in keys}
         return ActorEnvironment(
             _config(self.configured_name, **keys),
             lambda: self.disk,
@@ -104,7 +106,7 @@ class Host:
             world.store,
             self._device,
             ml_kem=SimulatedMlKem(self._runtime.entropy),
-            **special,
+            **environment_args,
         )
 
     _device: type[WireGuardDeviceActor] = WireGuardDeviceActor
@@ -132,7 +134,7 @@ class Host:
         return self.backend
 
     def crash(self) -> None:
-        """The host loses its power. Others are not notified, and the disk stays."""
+        """Simulate a power loss. Other hosts are not notified, and the disk survives."""
         self.world.network.power_off(self.station)
         self._runtime.crash()
 
@@ -149,20 +151,20 @@ class Host:
                 actor.address.tell(Continued(self._runtime.now()))
 
     def stall(self, seconds: float) -> None:
-        """Stop the daemon, and let it go on after some time."""
+        """Pause the daemon, and resume it after this time."""
         self.pause()
         runtime = self.world.runtime
         runtime.at(runtime.time + seconds, self._runtime.resume)
 
     def shut_down(self) -> None:
-        """End the daemon like SIGINT."""
+        """Stop the daemon gracefully, like SIGINT."""
         self._node.tell(m.Shutdown())
 
     def ask(self, command: str, within: float = 30.0, **arguments: Any) -> Mapping[str, Any]:
         """Send a command, and run the world until it is answered. Raises `LocalError` if the daemon answers with an
         error."""
-        self._ticket += 1
-        request_id = self._ticket
+        self._last_request_id += 1
+        request_id = self._last_request_id
         assert self.console is not None, "the daemon has not started"
         self.console.tell(m.Request(request_id, command, arguments))
         if not self.world.run(within, lambda: request_id in self.replies):
@@ -182,19 +184,19 @@ class World:
         self.runtime = VirtualRuntime(seed)
         self.network = Network(self.runtime)
         self.verifier = Verifier(10**6, 2**32)
-        # As in a daemon whose interfaces are only planned, nothing shakes hands.
+        # Dry-run interfaces have no handshakes, so polling for them is off by default.
         self.settings = {"handshake_interval": 0.0, **settings}
-        self._ledgers: dict[str, DocumentStore] = {}
+        self._initial_stores: dict[str, DocumentStore] = {}
         self.hosts = [self.make_host(number) for number in range(1, hosts + 1)]
 
     def know(self, mesh: str, documents: Iterable[bytes]) -> None:
         """Set the documents that all nodes of a mesh know from the start."""
-        self._ledgers[mesh] = DocumentStore(mesh, self.verifier)
-        self._ledgers[mesh].accept_documents(documents, WALL_START)
+        self._initial_stores[mesh] = DocumentStore(mesh, self.verifier)
+        self._initial_stores[mesh].accept_documents(documents, WALL_START)
 
     def store(self, mesh: str) -> DocumentStore:
-        """The ledger with which a node starts."""
-        known = self._ledgers.get(mesh)
+        """The document store with which a node starts."""
+        known = self._initial_stores.get(mesh)
         return known.fork() if known is not None else DocumentStore(mesh, self.verifier)
 
     def make_host(self, number: int) -> Host:
@@ -211,7 +213,7 @@ class World:
         self.run(0.1)
 
     def form(self, name: str = "demo") -> None:
-        """The first host makes a mesh and invites all others, which join one after another."""
+        """Have the first host create a mesh and invite all others, which join one after another."""
         first, *others = self.hosts
         first.ask("new-mesh", name=name)
         if others:

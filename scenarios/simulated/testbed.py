@@ -1,5 +1,5 @@
-"""The simulated world as a stage: real actors in virtual time, and thousands of hosts. The same seed gives the same
-run."""
+"""Implements `Testbed` with the simulator: real actors in virtual time, on up to thousands of hosts. The same seed
+gives the same run."""
 
 from __future__ import annotations
 
@@ -40,12 +40,12 @@ from smeg.model.tunnels.interface import InterfaceState
 from smeg.problems.members import SECOND_DAEMON
 
 WARM_UP = 12.0
-"""Seconds that hosts need at least after their start until they are idle."""
+"""The minimum seconds from the start of the daemons until they are idle."""
 IDLE_TIMEOUT = 60.0
 HANDSHAKE_INTERVAL = 5.0
 """In seconds, as in the daemon."""
 RELEASE_3 = {"protocol": Since.EPHEMERAL - 1, "hide_after": 1e9}
-"""With these settings a daemon treats ephemeral members as release 3 does, and the others take it for that release."""
+"""Settings with which a daemon handles ephemeral members like release 3, and announces that release's protocol."""
 NEEDS_INTERFACES = (e.Reachable, e.Unreachable, e.NoLoop, e.SharesWithin, e.LeadsThrough, e.NoInterfaceLeft, a.Traffic)
 
 
@@ -65,7 +65,7 @@ class SimulatedTestbed:
         self._checks_loops = script.uses(e.NoLoop)
         self.world = World(seed, 0, handshake_interval=HANDSHAKE_INTERVAL if with_nats else 0.0)
         runtime, network = self.world.runtime, self.world.network
-        runtime.tracing, network.recorder = False, self._sent
+        runtime.tracing, network.recorder = False, self._on_sent
         self.hosts = {
             name: SimulatedHost(self.world, number, name, self._observe, self._interface if with_interfaces else None)
             for number, name in enumerate(self._groups, 1)
@@ -84,7 +84,7 @@ class SimulatedTestbed:
         self._idle_at = inf
         self._trace = blake2b(digest_size=16)
         self._marks: list[str] = []
-        self._silent: tuple[frozenset[NodeKey], frozenset[str]] = (frozenset(), frozenset())
+        self._names_cache: tuple[frozenset[NodeKey], frozenset[str]] = (frozenset(), frozenset())
 
     def _build_networks(self) -> WireGuard:
         runtime, network, sites = self.world.runtime, self.world.network, make_sites(self._groups)
@@ -92,7 +92,9 @@ class SimulatedTestbed:
         wireguard = WireGuard(runtime, internet, lambda name: runtime.time + self.hosts[name].runtime.wall_error)
         for host in self.hosts.values():
             host.attach(wireguard)
-        network.separate((one, other) for one, other in combinations(sites, 2) if not sites[one].meets(sites[other]))
+        network.separate(
+            (one, other) for one, other in combinations(sites, 2) if not sites[one].has_common_family(sites[other])
+        )
         return wireguard
 
     def _interface(self, host: str) -> SimulatedInterface:
@@ -106,15 +108,15 @@ class SimulatedTestbed:
         self._observer = observer
         self._commands = MeshCommands(self._script, self._nodes, self.request, observer)
         for mesh in self._script.meshes:
-            self._make_mesh(mesh)
-        default = any(DEFAULT in group.advertises for group in self._script.hosts)
+            self._create_mesh(mesh)
+        accepts_defaults = any(DEFAULT in group.advertises for group in self._script.hosts)
         settings = {SETTINGS[key]: value for key, value in self._script.settings.items()}
         for name, group in self._groups.items():
             host = self.hosts[name]
             host.has_documents = group.begins is not Begins.OUTSIDE
             host.has_rules = self._script.uses(a.Rules)
             host.is_later_version = group.speaks == "later"
-            policy = MeshPolicy(bridge=group.name in self._script.bridges, accept_defaults=default)
+            policy = MeshPolicy(bridge=group.name in self._script.bridges, accept_defaults=accepts_defaults)
             routes = RoutePolicy(frozenset(group.advertises), probed=bool(group.advertises), general=policy)
             host.arguments = {
                 **settings,
@@ -126,7 +128,7 @@ class SimulatedTestbed:
                 host.add_processor(group.processor or 1.0)
             self.world.network.set_link(host.station, own_delay=group.latency, own_loss=group.loss)
             if group.begins is not Begins.OFF:
-                host.begin()
+                host.start_daemon()
         self.run(self._warm_up)
         end = self.world.runtime.time + IDLE_TIMEOUT
         while not self._is_idle():
@@ -139,14 +141,16 @@ class SimulatedTestbed:
             for host in self.hosts.values():
                 host.throttle(None)
 
-    def _make_mesh(self, mesh: str) -> None:
+    def _create_mesh(self, mesh: str) -> None:
         groups: dict[Host, Group] = {
             self.hosts[name]: self._groups[name] for name in self._script.first_members(mesh, self._nodes)
         }
         clients = [host for host, group in groups.items() if group.role == "client"]
         certified = {host: ceil(group.certified + self._warm_up) for host, group in groups.items() if group.certified}
-        later = {host: UNKNOWN_FIELDS for host, group in groups.items() if group.speaks == "later"}
-        self.ids[mesh] = populate(self.world, list(groups), clients, mesh, self._script.has_exits, certified, later)
+        extra_fields = {host: UNKNOWN_FIELDS for host, group in groups.items() if group.speaks == "later"}
+        self.ids[mesh] = populate(
+            self.world, list(groups), clients, mesh, self._script.has_exits, certified, extra_fields
+        )
         self._mesh_names[self.ids[mesh]] = mesh
 
     def _is_idle(self) -> bool:
@@ -167,7 +171,7 @@ class SimulatedTestbed:
         return frozenset(self.hosts[other].key for one, other in apart if one == host.name)
 
     def run(self, seconds: float) -> None:
-        """Let time pass. Raises `LocalError` if an actor fails by itself."""
+        """Advance virtual time. Raises `LocalError` if an actor crashes."""
         try:
             self.world.run(seconds)
         except RuntimeError as failure:
@@ -187,20 +191,20 @@ class SimulatedTestbed:
             self._actions.do(act)
 
     def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
-        def answered(reply: m.Reply) -> None:
+        def on_reply(reply: m.Reply) -> None:
             if reply.problem is not None:
-                self._observer.noticed(host, reply.problem.code)
+                self._observer.report_problem(host, reply.problem.code)
             if on_result is not None:
                 on_result(reply.result)
 
         if "mesh" in arguments:
             arguments["mesh"] = self.ids[arguments["mesh"]]
-        self.hosts[host].request(answered, command, **arguments)
+        self.hosts[host].request(on_reply, command, **arguments)
 
     def close(self) -> None:
         pass
 
-    def _sent(self, source: str, target: str, payload: bytes) -> None:
+    def _on_sent(self, source: str, target: str, payload: bytes) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {source} {target} {len(payload)} ".encode() + payload)
         if source in self._tunnel_clients:
             self.hosts[source].dial(self.hosts[target])
@@ -215,19 +219,19 @@ class SimulatedTestbed:
             case m.InterfaceApplied():
                 self._interface_applied(host.name, message.mesh, message.plan)
             case m.MeshStopped(_, Problem(code)):
-                self._observer.noticed(host.name, code)
+                self._observer.report_problem(host.name, code)
             case m.ProblemsChanged(mesh, source, problems):
                 codes = {problem.code for problem in problems}
                 if source == ActorKind.NODE:
                     # The other cases count the other problems of Node.
                     codes &= {SECOND_DAEMON.code}
                 for code in sorted(codes - self._problem_codes.get((host.name, mesh, source), set())):
-                    self._observer.noticed(host.name, code)
+                    self._observer.report_problem(host.name, code)
                 self._problem_codes[host.name, mesh, source] = codes
             case m.SupervisorReport():
                 for actor in message.actors:
                     if actor.state != "running":
-                        self._observer.noticed(host.name, f"{actor.name.split('@')[0]} {actor.state}")
+                        self._observer.report_problem(host.name, f"{actor.name.split('@')[0]} {actor.state}")
 
     def _liveness_changed(self, host: str, before: MeshReports, now: m.LivenessChanged) -> None:
         changes = now.offline - before.silent, before.silent - now.offline, now.pruned - before.pruned
@@ -245,25 +249,26 @@ class SimulatedTestbed:
             return
         for prefix in packets.moved(host, mesh, plan):
             for to in (prefix[0], prefix[-1]):
-                if circle := packets.find_loop(host, to):
-                    self._observer.report_loop(circle)
+                if loop := packets.find_loop(host, to):
+                    self._observer.report_loop(loop)
 
     def _reports(self, host: str, mesh: str) -> MeshReports:
         return self.hosts[host].mesh_views.get(self.ids[mesh]) or MeshReports()
 
-    def seen(self, host: str, mesh: str) -> DaemonView | None:
+    def daemon_view(self, host: str, mesh: str) -> DaemonView | None:
         reports, store = self.hosts[host].mesh_views.get(self.ids[mesh]), self.store(host, mesh)
         if reports is None or store is None:
             return None
         leader = self._names.get(reports.leader) if reports.leader is not None else None
         # Equal documents should also lead to equal lists of members.
-        return DaemonView((store.replica.digest.of(), reports.list_tag), self._named(reports.silent), leader)
+        return DaemonView((store.replica.digest.of(), reports.list_tag), self._host_names(reports.silent), leader)
 
-    def _named(self, keys: frozenset[NodeKey]) -> frozenset[str]:
-        """The names of these members. The last result is kept, because most hosts think the same members dead."""
-        if self._silent[0] != keys:
-            self._silent = keys, frozenset(self._names[key] for key in keys)
-        return self._silent[1]
+    def _host_names(self, keys: frozenset[NodeKey]) -> frozenset[str]:
+        """The host names for these keys. The last result is cached, because most hosts consider the same members
+        dead."""
+        if self._names_cache[0] != keys:
+            self._names_cache = keys, frozenset(self._names[key] for key in keys)
+        return self._names_cache[1]
 
     def store(self, host: str, mesh: str) -> DocumentStore | None:
         """None unless the daemon is up and in this mesh."""
@@ -323,16 +328,16 @@ class SimulatedTestbed:
 
 
 def limits(script: Script) -> Iterator[Limitation]:
-    """Everything in a script that this world cannot do or observe."""
+    """Yield the parts of a script that the simulator cannot execute or observe."""
     special = next((group for group in script.hosts if group.has_special_network), None)
     if special is not None and len(script.meshes) > 1:
         why = "with such networks the simulated world has only one mesh; use the real world"
-        yield Limitation(special.line, f"hosts.{special.name}: special networks and several meshes", why, True)
+        yield Limitation(special.line, f"hosts.{special.name}: special networks and several meshes", why, fatal=True)
     for one in script.expect:
         match one.check:
             case e.Bounded():
                 why = "simulated daemons share a process, so only their queues are checked"
-                yield Limitation(one.line, "bounded: memory", why, False, one.about)
+                yield Limitation(one.line, "bounded: memory", why, fatal=False, about=one.about)
             case e.NoInterfaceLeft():
                 why = "interfaces are only simulated, so those of the kernel are not checked"
-                yield Limitation(one.line, "no-interface-left", why, False, one.about)
+                yield Limitation(one.line, "no-interface-left", why, fatal=False, about=one.about)

@@ -1,4 +1,4 @@
-"""Sends packets between the hosts of a simulated script, and reports their paths."""
+"""Implements ping and traceroute between simulated hosts, over their WireGuard interfaces and the simulated network."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ class Tracer:
             return replace(path, arrived=False, end="refused by the rules")
         if self.internet is None or not path.arrived:
             return path
-        # An answer is sent, too, because WireGuard starts a new handshake if nothing comes back.
+        # Send the reply too, because WireGuard starts a new handshake if nothing comes back.
         back = self._trace(to, *reversed(addresses))
         return path if back.arrived else replace(path, arrived=False, end=f"no answer: {back.end}")
 
     def exchange(self, sender: str, to: str, answered: Callable[[], None]) -> None:
-        """Send a packet and its answer, and call `answered` if both arrive. Unlike with `ping`, all hosts on the path
-        learn the endpoint that a packet comes from."""
+        """Send a ping, and call `answered` if the reply arrives. Unlike with `ping`, every host on the path learns the
+        sender's endpoint (WireGuard roaming)."""
         addresses = self._addresses(sender, to)
         if addresses is None or not self._send(sender, *addresses):
             return
@@ -55,8 +55,7 @@ class Tracer:
         if source is None:
             return PacketPath((sender,), False, NO_ADDRESS)
         path = self._trace(sender, source, next(iter(prefix.hosts())))
-        # A host without an interface for this destination has accepted the packet, and sends it out of the simulated
-        # world.
+        # The last host has accepted the packet and has no mesh route for it, so it leaves the simulation there.
         return replace(path, arrived=path.end == End.NO_ROUTE.value)
 
     def shared_meshes(self, sender: str, to: str) -> list[str]:
@@ -92,7 +91,7 @@ class Tracer:
         if self.internet is not None:
             for host in hosts[:-1] if is_dropped else hosts:
                 self._hosts[host].packet_passed(source, target)
-            # These tunnels have sent the packet already, and know which relays it took.
+            # The simulated WireGuard has already sent the packet, and has recorded its relays.
             steps = (host for pair in pairwise(hosts) for host in (*self._relays.get(pair, ()), pair[1]))
             hosts = (sender, *steps)
         else:
@@ -104,7 +103,7 @@ class Tracer:
         return PacketPath(hosts, walk.end is End.ARRIVED, walk.end.value)
 
     def _next_host(self, host: str, peer: WgPeer) -> str | None:
-        """The host that gets what a host sends to a peer."""
+        """The host that receives the packets that a host sends to a WireGuard peer. Records the relays on the way."""
         found = self.tunnels.find(host, peer)
         if found is not None and isinstance(self.tunnels, WireGuard):
             self._relays[host, found] = self.tunnels.relays

@@ -1,11 +1,10 @@
-"""Tunnels without handshakes, for scripts in which NATs and firewalls play no role. `wireguard.py` is for the others.
+"""Simulates WireGuard tunnels without handshakes, for scripts without NAT or firewall models (see `wireguard.py`).
 
-A packet to a peer goes to the host that last sent something with the peer's key. If there is none, it goes to the host
-at the peer's endpoint. So a host that has moved is found at the endpoint in its record, or by what it sends from its
-new address. A client behind a NAT is found only by what it sends.
+As with WireGuard's roaming, a packet for a peer goes to the host that last sent with the peer's key, or else to the
+peer's configured endpoint. A client without an endpoint is therefore reachable only after it has sent a packet.
 
-A host sends by itself only if it has a keepalive: at the moment when that is switched on, then at regular intervals,
-and more often while nothing arrives.
+An interface sends on its own only for a persistent keepalive: when that is enabled, then at its interval, and every
+`REKEY_TIMEOUT` while the peer is unreachable.
 """
 
 from __future__ import annotations
@@ -46,19 +45,19 @@ class Tunnels:
         return KeepaliveInterface(host, packets, self)
 
     def find(self, host: str, peer: WgPeer) -> str | None:
-        """The host that gets what a host sends to a peer."""
+        """The host that receives the packets that `host` sends to a peer."""
         sender = self.senders.get((host, peer.public_key))
         if sender is not None or peer.endpoint is None:
             return sender
         return self.network.host_at(peer.endpoint)
 
     def forget(self, host: str) -> None:
-        """The host has lost its power."""
+        """Drop all endpoints that the host has learned, and that others have learned for it."""
         self.senders = {(to, key): sender for (to, key), sender in self.senders.items() if host not in (to, sender)}
 
     def moved(self, host: str) -> None:
-        """The host has another address or mapping. It is no longer reached at the old one, and the NATs of others let
-        in nothing from an unknown address."""
+        """Handle a new address or NAT mapping. The old one is unreachable, and other NATs drop packets from the new
+        one."""
         self.forget(host)
 
 
@@ -67,8 +66,8 @@ class KeepaliveInterface(SimulatedInterface):
         super().__init__(host, packets)
         self._tunnels = tunnels
         self._keepalives: dict[bytes, int] = {}
-        """By key of a peer: a number that distinguishes its keepalive from earlier ones."""
-        self._numbers = count()
+        """By peer key: the generation of its keepalive timer, by which stale timers are ignored."""
+        self._generations = count()
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
         super().apply(operations)
@@ -77,7 +76,7 @@ class KeepaliveInterface(SimulatedInterface):
                 case SetPeer(WgPeer(public_key=key, keepalive=0)) | RemovePeer(key):
                     self._keepalives.pop(key, None)
                 case SetPeer(WgPeer(public_key=key)) if key not in self._keepalives:
-                    self._keepalives[key] = next(self._numbers)
+                    self._keepalives[key] = next(self._generations)
                     self._keep_alive((key, self._keepalives[key]))
 
     def close(self) -> None:
@@ -87,8 +86,8 @@ class KeepaliveInterface(SimulatedInterface):
         super().close()
 
     def _keep_alive(self, keepalive: tuple[bytes, int]) -> None:
-        key, number = keepalive
-        if self.up and self._keepalives.get(key) == number:
+        key, generation = keepalive
+        if self.up and self._keepalives.get(key) == generation:
             state, runtime = self.read(), self._tunnels.network.runtime
             arrived = self._send(state.public_key, state.peers[key])
             wait = state.peers[key].keepalive if arrived else REKEY_TIMEOUT

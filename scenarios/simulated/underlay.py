@@ -1,4 +1,5 @@
-"""The underlay as the daemon of one simulated host uses it: its addresses, and the packets that it sends itself."""
+"""Gives a simulated daemon access to the simulated internet: its own addresses, and the UDP packets that the daemon
+sends and receives itself, such as handshake probes."""
 
 from __future__ import annotations
 
@@ -15,8 +16,9 @@ from smeg.relaying.port import WireGuardPort
 from smeg.relaying.table import INITIATION
 
 UDP_TEST_PORT = 61000
-"""The port from which hosts are asked whether UDP gets through, if it is not WireGuard's."""
+"""The source port of UDP reachability probes that are not sent from WireGuard's port."""
 PORT_DESCRIPTOR, TRAFFIC_DESCRIPTOR = 1, 2
+"""Fake file descriptors."""
 
 
 class SimulatedPort(NullPort):
@@ -38,7 +40,7 @@ class SimulatedPort(NullPort):
 
     def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
         if payload[:4] == INITIATION:
-            self._arrived += self._wireguard.answers(self._name, self._port, payload, to)
+            self._arrived += self._wireguard.send_probe(self._name, self._port, payload, to)
         elif (found := self._wireguard.internet.send(self._name, self._port, to)) is not None:
             host, port, source = found
             self._wireguard.arrived.get((host, port), []).append((source, payload))
@@ -59,22 +61,22 @@ class InternetUnderlay(LiteralUnderlay):
         """The endpoints in the order of the resolver: first those on the host's own link, then those to which it has a
         route."""
         site = self._site
-        near = site.nat.inside if site.nat is not None else {}
-        known = [each for each in endpoints if each.host not in site.addresses]
-        return tuple(sorted(known, key=lambda each: (each.host not in near, site.address(each.host) is None)))
+        lan_hosts = site.nat.inside if site.nat is not None else {}
+        remote = [each for each in endpoints if each.host not in site.addresses]
+        return tuple(sorted(remote, key=lambda each: (each.host not in lan_hosts, site.address(each.host) is None)))
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return tuple(Endpoint(address, port) for address in self._site.addresses)
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
-        """Only the pings that test a tunnel are sent. Paths are not measured, and no reply is reported."""
+        """Send only the pings that test a tunnel. RTT and path MTU are not measured, and no reply is reported."""
         if number == HOST_PING:
             for device in self._wireguard.devices[self._site.name].values():
                 device.ping(to)
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         for endpoint in endpoints:
-            self._answers += self._wireguard.answers(self._site.name, UDP_TEST_PORT, packet, endpoint)
+            self._answers += self._wireguard.send_probe(self._site.name, UDP_TEST_PORT, packet, endpoint)
 
     def open_port(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._wireguard)

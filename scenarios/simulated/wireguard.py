@@ -1,8 +1,8 @@
-"""Simulated WireGuard interfaces that shake hands. Packets between them pass only where NATs and firewalls let them.
+"""Simulates WireGuard interfaces with handshakes and timers, for scripts with NATs and firewalls.
 
-They follow WireGuard's times: a handshake at most every 5 s, new keys after two minutes, and another handshake if
-nothing has come back for 15 s. A handshake is refused if its time is before that of the sender's last one. Packets
-arrive at once, so a round trip takes no time.
+The timers are WireGuard's: at most one initiation every 5 s, a rekey after two minutes, and a new handshake after 15 s
+without a reply. An initiation with an older timestamp than the previous one is rejected as a replay. Packets arrive at
+once, so a round trip takes no time.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ REKEY_ATTEMPT = 90.0
 KEEPALIVE_TIMEOUT = 10.0
 """In seconds, with WireGuard's names."""
 INITIATION, RESPONSE, KEEPALIVE_BYTES, PING_BYTES = 148, 92, 32, 128
-"""Bytes of packets. A full one is a ping."""
+"""Packet sizes in bytes."""
 
 
 @dataclass(slots=True)
@@ -46,13 +46,13 @@ class Tunnel:
     endpoint: Endpoint | None = None
     keepalive: int = 0
     keepalive_number: int = 0
-    """How often a keepalive was switched on."""
+    """The generation of the keepalive timer, by which stale timers are ignored."""
     session: int = 0
     """The number of the session that both ends have since their last handshake. 0 if there is none."""
     handshake_at: float = -inf
     initiated_at: float = -inf
     newest_stamp: float = -inf
-    """The peer's time in the last initiation that was accepted."""
+    """The timestamp of the last accepted initiation."""
     gives_up_at: float = -inf
     sent_at: float = -inf
     unanswered: float = inf
@@ -69,12 +69,12 @@ class WireGuard:
         self.internet = internet
         self.wall = wall
         self.arrived: dict[tuple[str, int], list[tuple[Endpoint, bytes]]] = {}
-        """By host and port: the packets that a daemon reads beside its WireGuard, with their sources."""
+        """By host and port: the packets that the daemon itself reads at WireGuard's port, with their sources."""
         self.wake: dict[str, Callable[[], None]] = {}
         """By host: tells its daemon that such a packet has arrived."""
         self.devices: dict[str, dict[int, HandshakingInterface]] = {name: {} for name in internet.sites}
         """By host and port."""
-        self.numbers = count(1)
+        self.session_ids = count(1)
         self.relays: tuple[str, ...] = ()
         """The hosts that relayed the last packet that arrived."""
 
@@ -88,14 +88,15 @@ class WireGuard:
                 return device.send(peer.public_key, PING_BYTES)
         return None
 
-    def answers(self, host: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
-        """A daemon sends a handshake initiation of its own from this port. Returns the response with its source."""
-        if any(device.is_test_answered(port, initiation, to) for device in self.devices[host].values()):
+    def send_probe(self, host: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
+        """Send a handshake initiation that the daemon has built as a probe. Returns the response with its source, if
+        any."""
+        if any(device._try_probe(port, initiation, to) for device in self.devices[host].values()):
             return [(to, (table.RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE, b"\0"))]
         return []
 
     def forget(self, host: str) -> None:
-        """The host has lost its power."""
+        """Remove the interfaces of a host that has lost power."""
         self.devices[host].clear()
 
     def moved(self, host: str) -> None:
@@ -152,9 +153,9 @@ class HandshakingInterface(SimulatedInterface):
     def _set(self, peer: WgPeer) -> None:
         tunnel = self.tunnels.setdefault(peer.public_key, Tunnel())
         tunnel.endpoint = peer.endpoint or tunnel.endpoint
-        begins = peer.keepalive and not tunnel.keepalive
+        is_enabled = peer.keepalive and not tunnel.keepalive
         tunnel.keepalive = peer.keepalive
-        if begins:
+        if is_enabled:
             tunnel.keepalive_number += 1
             self._keep_alive((peer.public_key, tunnel, tunnel.keepalive_number))
 
@@ -170,14 +171,14 @@ class HandshakingInterface(SimulatedInterface):
         tunnel.sent_at = now
         if size > KEEPALIVE_BYTES:
             tunnel.unanswered = min(tunnel.unanswered, now)
-        found = self._reach(key, tunnel.endpoint)
+        found = self._deliver_to_peer(key, tunnel.endpoint)
         if found is None or found[1].session != tunnel.session:
             return None
-        other, back, seen = found
-        back.received += size
-        back.endpoint, back.unanswered = seen, inf
+        other, peer_tunnel, source_seen = found
+        peer_tunnel.received += size
+        peer_tunnel.endpoint, peer_tunnel.unanswered = source_seen, inf
         if size > KEEPALIVE_BYTES:
-            self._runtime.call(now + KEEPALIVE_TIMEOUT, other._acknowledge, (self.key, back, now))
+            self._runtime.call(now + KEEPALIVE_TIMEOUT, other._passive_keepalive, (self.key, peer_tunnel, now))
         return other.host
 
     def ping(self, to: IPv6Address) -> None:
@@ -188,32 +189,32 @@ class HandshakingInterface(SimulatedInterface):
             for other in self._wireguard.devices[host].values():
                 other.send(self.key, PING_BYTES)
 
-    def is_test_answered(self, port: int, initiation: bytes, to: Endpoint) -> bool:
-        """Send an initiation that WireGuard has not made. The receiver treats it like any other."""
+    def _try_probe(self, port: int, initiation: bytes, to: Endpoint) -> bool:
+        """Send an initiation that the daemon has built as a probe. Returns whether the response arrives."""
         signed, mac = initiation[:-32], initiation[-32:-16]
         key = next((key for key in self.tunnels if table.mac1(signed, table.mac_key(key)) == mac), None)
-        found = self._arrive(key, port, to) if key is not None else None
+        found = self._deliver(key, port, to) if key is not None else None
         if found is None:
             return False
-        other, seen = found
-        self._wireguard.arrived.get((other.host, other._port), []).append((seen, initiation))
-        if not other._accepts_initiation(self, seen):
+        other, source_seen = found
+        self._wireguard.arrived.get((other.host, other._port), []).append((source_seen, initiation))
+        if not other._receive_initiation(self, source_seen):
             return False
         if self._wireguard.relays:
-            return other._arrive(self.key, other._port, seen) is not None
-        return self._wireguard.internet.send(other.host, other._port, seen) is not None
+            return other._deliver(self.key, other._port, source_seen) is not None
+        return self._wireguard.internet.send(other.host, other._port, source_seen) is not None
 
-    def _reach(self, key: bytes, to: Endpoint | None) -> tuple[HandshakingInterface, Tunnel, Endpoint] | None:
-        """The peer's interface if a packet gets there and is accepted, the peer's tunnel, and the endpoint from which
-        the packet seems to come."""
-        found = self._arrive(key, self._port, to)
+    def _deliver_to_peer(self, key: bytes, to: Endpoint | None) -> tuple[HandshakingInterface, Tunnel, Endpoint] | None:
+        """Deliver a packet to a peer. Returns the peer's interface, its tunnel to this one, and the source endpoint
+        after NAT. None if the packet is lost or the peer does not know this interface."""
+        found = self._deliver(key, self._port, to)
         if found is None or self.key not in found[0].tunnels:
             return None
         return found[0], found[0].tunnels[self.key], found[1]
 
-    def _arrive(self, key: bytes, port: int, to: Endpoint | None) -> tuple[HandshakingInterface, Endpoint] | None:
-        """The interface with this key if a packet from this port gets there, and the endpoint from which the packet
-        seems to come. Other interfaces on the way relay the packet."""
+    def _deliver(self, key: bytes, port: int, to: Endpoint | None) -> tuple[HandshakingInterface, Endpoint] | None:
+        """Deliver a packet to the interface with this key, through any relays. Returns that interface and the source
+        endpoint that it sees, or None if the packet is lost."""
         at, via = self, list[HandshakingInterface]()
         while to is not None and at not in via:
             via.append(at)
@@ -224,13 +225,14 @@ class HandshakingInterface(SimulatedInterface):
             if other.key == key:
                 self._wireguard.relays = tuple(each.host for each in via[1:])
                 return other, arrived[2]
-            # A relay passes on packets between its peers. It knows a neighbour only by the endpoint of their tunnel.
+            # A relay forwards only between its own peers, and identifies the previous hop by its tunnel's endpoint.
             if not {key, self.key, at.key} <= other.tunnels.keys() or other.tunnels[at.key].endpoint != arrived[2]:
                 return None
             at, port, to = other, other._port, other.tunnels[key].endpoint
         return None
 
-    def _accepts_initiation(self, sender: HandshakingInterface, source: Endpoint) -> bool:
+    def _receive_initiation(self, sender: HandshakingInterface, source: Endpoint) -> bool:
+        """Process an initiation, and return whether it was accepted."""
         tunnel, stamp = self.tunnels.get(sender.key), self._wireguard.wall(sender.host)
         if tunnel is None or stamp < tunnel.newest_stamp:
             return False
@@ -248,29 +250,29 @@ class HandshakingInterface(SimulatedInterface):
             tunnel.gives_up_at = now + REKEY_ATTEMPT
         tunnel.initiated_at = now
         tunnel.sent += INITIATION
-        found = self._reach(key, tunnel.endpoint)
-        if found is not None and found[0]._accepts_initiation(self, found[2]):
-            other, back, seen = found
-            answer = other._reach(self.key, seen)
+        found = self._deliver_to_peer(key, tunnel.endpoint)
+        if found is not None and found[0]._receive_initiation(self, found[2]):
+            other, peer_tunnel, source_seen = found
+            answer = other._deliver_to_peer(self.key, source_seen)
             if answer is not None and answer[0] is self:
                 tunnel.received += RESPONSE
                 tunnel.endpoint = answer[2]
-                tunnel.session = back.session = next(self._wireguard.numbers)
-                tunnel.handshake_at = back.handshake_at = now
-                tunnel.unanswered = back.unanswered = inf
+                tunnel.session = peer_tunnel.session = next(self._wireguard.session_ids)
+                tunnel.handshake_at = peer_tunnel.handshake_at = now
+                tunnel.unanswered = peer_tunnel.unanswered = inf
                 tunnel.gives_up_at = -inf
                 return True
         if now + REKEY_TIMEOUT < tunnel.gives_up_at:
-            self._runtime.call(now + REKEY_TIMEOUT, self._try_again, (key, tunnel, now))
+            self._runtime.call(now + REKEY_TIMEOUT, self._retransmit, (key, tunnel, now))
         return False
 
-    def _try_again(self, initiation: tuple[bytes, Tunnel, float]) -> None:
+    def _retransmit(self, initiation: tuple[bytes, Tunnel, float]) -> None:
         key, tunnel, at = initiation
         if self.up and self.tunnels.get(key) is tunnel and tunnel.initiated_at == at and tunnel.handshake_at < at:
             self._initiate(key, tunnel)
 
-    def _acknowledge(self, received: tuple[bytes, Tunnel, float]) -> None:
-        """Send an empty packet if this end has received something, and has sent nothing since."""
+    def _passive_keepalive(self, received: tuple[bytes, Tunnel, float]) -> None:
+        """Send the passive keepalive, if this end has received data and has sent nothing since."""
         key, tunnel, at = received
         if self.up and self.tunnels.get(key) is tunnel and tunnel.sent_at < at:
             self.send(key, KEEPALIVE_BYTES)

@@ -1,7 +1,6 @@
-"""Carries WireGuard's packets over simulated gossip connections, like `smeg.edges.gossip.wireguard_over_tcp`, but
-without sockets.
+"""Simulates WireGuard over TCP (`smeg.edges.gossip.wireguard_over_tcp`) without sockets.
 
-On each host, a port of 127.0.0.1 stands for each member whose packets take this path.
+On each host, every tunnel has a proxy port on 127.0.0.1, which WireGuard uses as the peer's endpoint.
 """
 
 from __future__ import annotations
@@ -18,64 +17,66 @@ FIRST_PORT = 40000
 
 @dataclass(frozen=True, slots=True)
 class TcpTunnel:
-    """The line from one host to another, in one mesh."""
+    """The end at `host` of a tunnel to `other`, in one mesh."""
 
     mesh: str
     host: str
     other: str
 
-    def back(self) -> TcpTunnel:
+    def reverse(self) -> TcpTunnel:
         return TcpTunnel(self.mesh, self.other, self.host)
 
 
 class TcpTunnelTable:
     def __init__(self) -> None:
-        self._wireguard: dict[tuple[str, str], int] = {}
+        self._wireguard_ports: dict[tuple[str, str], int] = {}
         """By mesh and host: the port at which its WireGuard listens."""
         self._ports: dict[TcpTunnel, int] = {}
-        self._lines: dict[tuple[str, int], TcpTunnel] = {}
+        self._tunnels: dict[tuple[str, int], TcpTunnel] = {}
         """By host and port."""
-        self._changed: dict[str, Callable[[str], None]] = {}
-        self._next = count(FIRST_PORT)
+        self._on_change: dict[str, Callable[[str], None]] = {}
+        self._free_ports = count(FIRST_PORT)
 
-    def listen(self, host: str, changed: Callable[[str], None]) -> None:
-        """`changed` is called with the mesh when another host has begun or ended a line with this host. The ports of
-        the host's earlier daemon are gone."""
-        for line in [line for line in self._ports if line.host == host]:
-            del self._lines[host, self._ports.pop(line)]
-        self._changed[host] = changed
+    def listen(self, host: str, on_change: Callable[[str], None]) -> None:
+        """Register a host's new daemon, and drop the proxy ports of its previous one. `on_change` is called with the
+        mesh when another host opens or closes a tunnel to this host."""
+        for tunnel in [tunnel for tunnel in self._ports if tunnel.host == host]:
+            del self._tunnels[host, self._ports.pop(tunnel)]
+        self._on_change[host] = on_change
 
-    def listens(self, mesh: str, host: str, port: int) -> None:
-        self._wireguard[mesh, host] = port
+    def set_wireguard_port(self, mesh: str, host: str, port: int) -> None:
+        self._wireguard_ports[mesh, host] = port
 
-    def open(self, line: TcpTunnel) -> int:
-        """The port that stands for the other end."""
-        if line not in self._ports:
-            self._ports[line] = next(self._next)
-            self._lines[line.host, self._ports[line]] = line
-        return self._ports[line]
+    def open(self, tunnel: TcpTunnel) -> int:
+        """Return the tunnel's proxy port, and allocate it if necessary."""
+        if tunnel not in self._ports:
+            self._ports[tunnel] = next(self._free_ports)
+            self._tunnels[tunnel.host, self._ports[tunnel]] = tunnel
+        return self._ports[tunnel]
 
-    def close(self, line: TcpTunnel) -> None:
-        """Close both ends, because the host that began the line does not need it any more."""
-        for each in (line, line.back()):
-            port = self._ports.pop(each, None)
+    def close(self, tunnel: TcpTunnel) -> None:
+        """Close both ends, at the initiator's request."""
+        for end in (tunnel, tunnel.reverse()):
+            port = self._ports.pop(end, None)
             if port is not None:
-                del self._lines[each.host, port]
-        self._changed[line.other](line.mesh)
+                del self._tunnels[end.host, port]
+        self._on_change[tunnel.other](tunnel.mesh)
 
-    def served(self, mesh: str, host: str) -> dict[str, int]:
-        """The other ends of all lines of a host, and their ports."""
-        return {line.other: port for line, port in self._ports.items() if (line.mesh, line.host) == (mesh, host)}
+    def proxy_ports(self, mesh: str, host: str) -> dict[str, int]:
+        """The proxy ports of all tunnels of a host, by remote host."""
+        return {
+            tunnel.other: port for tunnel, port in self._ports.items() if (tunnel.mesh, tunnel.host) == (mesh, host)
+        }
 
-    def find(self, host: str, port: int) -> tuple[str, int, Endpoint] | None:
-        """The host that gets a packet to this port of a host, the port there, and the endpoint from which the packet
-        seems to come."""
-        line = self._lines.get((host, port))
-        wireguard = self._wireguard.get((line.mesh, line.other)) if line is not None else None
-        if line is None or wireguard is None:
+    def deliver(self, host: str, port: int) -> tuple[str, int, Endpoint] | None:
+        """Deliver a packet to a proxy port. Returns the receiving host, its WireGuard port, and the source endpoint
+        there. The first packet opens the responder's end."""
+        tunnel = self._tunnels.get((host, port))
+        wireguard = self._wireguard_ports.get((tunnel.mesh, tunnel.other)) if tunnel is not None else None
+        if tunnel is None or wireguard is None:
             return None
-        is_new = line.back() not in self._ports
-        seen = Endpoint(LOCALHOST, self.open(line.back()))
+        is_new = tunnel.reverse() not in self._ports
+        source = Endpoint(LOCALHOST, self.open(tunnel.reverse()))
         if is_new:
-            self._changed[line.other](line.mesh)
-        return line.other, wireguard, seen
+            self._on_change[tunnel.other](tunnel.mesh)
+        return tunnel.other, wireguard, source

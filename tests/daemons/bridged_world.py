@@ -187,9 +187,8 @@ class BridgedWorld(World):
         new route."""
         for prefix in moved:
             for to in (prefix[0], prefix[-1]):
-                find_loop = self.packets.find_loop(host.name, to)
-                if find_loop:
-                    self.loops.append(f"{self.runtime.time:.3f} s: {' '.join(find_loop)}")
+                if loop := self.packets.find_loop(host.name, to):
+                    self.loops.append(f"{self.runtime.time:.3f} s: {' '.join(loop)}")
 
     # The present state, and what it should be.
 

@@ -32,10 +32,10 @@ def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(
             stage.run(STEP)
 
     ping_for(2)
-    stage.hosts["open-2"].end()
+    stage.hosts["open-2"].stop_daemon()
     ping_for(15)
     assert stage.hosts["open-1"].members("demo")["open-2"] == "daemon-down"
-    stage.hosts["open-2"].begin()
+    stage.hosts["open-2"].start_daemon()
     ping_for(2)
     assert stage.ping_pairs(pair)[0].arrived
     ping_for(10)
@@ -66,7 +66,7 @@ def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: s
         host.lose_power()
     # No boot is so quick that a message from before the power cut would still arrive.
     stage.run(1.0)
-    stage.hosts[first].begin()
+    stage.hosts[first].start_daemon()
     stage.run(0.5)
     assert stage.hosts[first].members("demo") == dict.fromkeys(stage.hosts, "unknown") | {first: "alive"}
     assert len(stage.hosts[first].dashboard.members("demo", ["unknown"])["members"]) == 3
@@ -81,7 +81,7 @@ def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: s
     assert [text for text in path_events(stage, first) if "gossip reaches" in text or "is alive" in text] == []
 
     for host in stage.hosts.values():
-        host.begin()
+        host.start_daemon()
     stage.run(30)
     assert alive_according_to(stage, first) == {4}
 
@@ -90,7 +90,7 @@ def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: s
 def test_a_daemon_that_is_restarted_among_living_members_soon_calls_them_alive(host: str) -> None:
     stage = started_stage({"open": 2, "home": 2}, 1)
     stage.hosts[host].kill_daemon()
-    stage.hosts[host].begin()
+    stage.hosts[host].start_daemon()
     stage.run(2)
     assert alive_according_to(stage, host) == {4}
 
@@ -106,9 +106,9 @@ def test_a_member_that_was_dead_before_a_power_cut_gets_no_grace_period_and_can_
         host.lose_power()
     stage.run(1.0)
     for host in others:
-        host.begin()
+        host.start_daemon()
     stage.run(NEWCOMER_GRACE / 2)
     assert [host.members("demo") for host in others] == [dict.fromkeys(stage.hosts, "alive") | {dead: "pruned"}] * 4
-    stage.hosts[dead].begin()
+    stage.hosts[dead].start_daemon()
     stage.run(3.0)
     assert [host.members("demo") for host in others] == [dict.fromkeys(stage.hosts, "alive")] * 4

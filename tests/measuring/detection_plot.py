@@ -22,14 +22,14 @@ COLOURS = ("#0072b2", "#e69f00", "#009e73", "#cc79a7", "#d55e00")
 def draw(name: str, run: RunData) -> Iterator[tuple[str, str]]:
     """Write `build/NAME.svg` if hosts have failed in the run, and yield the bench's row for it."""
     # A large run records only its first observations, so its later curves would end too low.
-    is_cut = run.play.observations.left_out > 0
+    is_cut = run.result.observations.left_out > 0
     curves = [
         (event, pairs, times) for event, pairs, times in detection_delays(run) if len(times) >= pairs or not is_cut
     ]
     if curves:
         FOLDER.mkdir(exist_ok=True)
         title = (
-            f"Failures detected, as a share of all pairs of survivor and failed host ({len(run.play.hosts):,} hosts)"
+            f"Failures detected, as a share of all pairs of survivor and failed host ({len(run.result.hosts):,} hosts)"
         )
         (FOLDER / f"{name}.svg").write_text(_svg(title, curves))
         yield "plot of the detection times", f"build/{name}.svg"

@@ -28,7 +28,7 @@ def test_a_host_whose_clock_went_back_gets_its_path_again(hosts, to, path, behin
     assert stage.path(name, to) == path
     host.lose_power()
     host.runtime.wall_error -= behind
-    host.begin()
+    host.start_daemon()
     assert talk(stage, pairs, 25.0) == []
     talk(stage, pairs, 20.0)
     assert stage.path(name, to) == path

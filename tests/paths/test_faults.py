@@ -30,7 +30,7 @@ def test_paths_recover_from_any_faults(seeds):
 
 def boot(stage, name):
     stage.hosts[name].lose_power()
-    stage.hosts[name].begin()
+    stage.hosts[name].start_daemon()
 
 
 @pytest.mark.slow

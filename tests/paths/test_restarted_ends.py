@@ -49,7 +49,7 @@ def test_a_path_that_the_other_end_has_forgotten_heals_within_seconds(
     stage.hosts[own].kill_daemon()
     stage.hosts[other].lose_power()
     stage.do(ResolvedAction(NatRebind(Everyone()), (other,)))
-    stage.hosts[other].begin()
+    stage.hosts[other].start_daemon()
     stage.run(5.0)
     stage.hosts[own].begin_on_old_interfaces()
     pairs = [(other, own) if restarted_end_is_idle else (own, other)]
@@ -65,7 +65,7 @@ def test_an_idle_path_ends_seconds_after_the_failure_of_its_other_end_is_known(i
     stage.run(idle_for)
     stage.hosts[other].lose_power()
     died_at = stage.now
-    while other not in stage.seen(own, "demo").silent:
+    while other not in stage.daemon_view(own, "demo").silent:
         assert stage.now < died_at + 20.0
         stage.run(0.5)
     stage.run(3.5)

@@ -41,7 +41,7 @@ def test_a_client_is_reached_a_second_after_the_death_of_its_relay_is_known(seed
         talk(stage, pairs, talked_for)
     stage.hosts[relay].lose_power()
     died_at = stage.now
-    while not all(relay in stage.seen(host, "demo").silent for host in living):
+    while not all(relay in stage.daemon_view(host, "demo").silent for host in living):
         assert stage.now < died_at + 5.0
         talk(stage, pairs, STEP)
     assert talk(stage, pairs, 1.0) == []
@@ -94,7 +94,7 @@ def test_neighbours_lose_no_packet_while_their_only_peer_is_gone() -> None:
     pairs = [("office-1", "office-2")]
     talk(stage, pairs, 5.0)
     assert stage.path(*pairs[0]) == "direct"
-    for switch in (stage.hosts["open-1"].lose_power, stage.hosts["open-1"].begin):
+    for switch in (stage.hosts["open-1"].lose_power, stage.hosts["open-1"].start_daemon):
         switch()
         assert [step for step in range(150) if talk(stage, pairs, STEP)] == []
 
@@ -106,9 +106,9 @@ def test_a_peer_with_only_ipv6_reaches_a_new_client_with_only_ipv4_without_a_tim
     stage = started_stage({"open": 1, "new": 1, "home": 1}, seed)
     stage.hosts["home-1"].lose_power()
     stage.hosts["new-1"].lose_power()
-    stage.hosts["new-1"].begin()
+    stage.hosts["new-1"].start_daemon()
     stage.run(0.1)
-    stage.hosts["home-1"].begin()
+    stage.hosts["home-1"].start_daemon()
     stage.run(1.5)
     assert talk(stage, [("new-1", "home-1")], 0.0) == []
 

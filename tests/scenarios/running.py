@@ -21,7 +21,7 @@ HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: ye
 def run_on_stage(text: str, nodes: int = 6, hosts: str = HOSTS) -> tuple[RunResult, SimulatedTestbed]:
     script = parse(hosts + text, "made.yaml")
     stage = SimulatedTestbed(script, nodes, 1)
-    return ScenarioRunner(script, stage, nodes, 1).play(), stage
+    return ScenarioRunner(script, stage, nodes, 1).run(), stage
 
 
 def run_script(text: str, nodes: int = 6, hosts: str = HOSTS) -> RunResult:

@@ -63,5 +63,5 @@ def test_all_members_learn_of_each_event_in_time(text: str, settings: dict[str, 
     script = parse(text, "detection.yaml")
     stage = SimulatedTestbed(script, script.nodes, SEED)
     stage.world.settings |= settings
-    done = ScenarioRunner(script, stage, script.nodes, SEED).play()
+    done = ScenarioRunner(script, stage, script.nodes, SEED).run()
     assert failed(done) == []

@@ -100,7 +100,7 @@ def test_a_browser_shows_the_run_from_a_file_and_asks_for_nothing_else(
 def test_a_page_is_whole_without_its_script_and_names_no_other_place(run: RunData) -> None:
     page = report.page(run, "made.json")
     marked, _, _ = page.partition("<script")
-    for verdict in run.play.verdicts:
+    for verdict in run.result.verdicts:
         assert verdict.about.partition(": ")[2] in marked
     assert "<b>one" not in page
     assert not any(f'{key}="http' in page or f"{key}='http" in page for key in ("src", "href"))
@@ -164,8 +164,8 @@ def test_of_a_run_of_which_nothing_was_expected_no_success_is_claimed() -> None:
 
 
 def test_a_page_says_how_its_run_is_repeated_whatever_its_names_are(run: RunData) -> None:
-    origin = replace(run.origin, script=replace(run.origin.script, source="folder/my case.yaml"), patience=2.5)
-    page = report.page(RunData(origin, run.limits, run.play), "my case-simulated-9-1.json")
+    origin = replace(run.parameters, script=replace(run.parameters.script, source="folder/my case.yaml"), patience=2.5)
+    page = report.page(RunData(origin, run.limits, run.result), "my case-simulated-9-1.json")
     assert "smeg-scenario replay &#x27;my case-simulated-9-1.json&#x27;<" in page
     assert "smeg-scenario run &#x27;my case.yaml&#x27; --nodes 9 --seed 1 --patience 2.5<" in page
 

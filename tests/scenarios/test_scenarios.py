@@ -222,7 +222,7 @@ def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> Non
     stage = SimulatedTestbed(script, 7, 1)
     payloads: list[bytes] = []
     stage.world.network.recorder = lambda source, target, payload: payloads.append(payload)
-    done = ScenarioRunner(script, stage, 7, 1).play()
+    done = ScenarioRunner(script, stage, 7, 1).run()
     assert done.held
     assert UNKNOWN_PAYLOAD in payloads
     store = stage.store("peers-2", "demo")
@@ -236,7 +236,7 @@ def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
                   "expect: {eventually: [{converged: , within: 10 s}], always: [no-live-node-pruned]}\n")  # fmt: skip
     stage = SimulatedTestbed(script, 7, 1)
     moved, before = stage.hosts["peers-2"], stage.hosts["peers-2"].address
-    assert ScenarioRunner(script, stage, 7, 1).play().held
+    assert ScenarioRunner(script, stage, 7, 1).run().held
     assert moved.address != before
     for name in stage.hosts:
         members = stage.hosts[name].mesh_views[stage.ids["demo"]].members

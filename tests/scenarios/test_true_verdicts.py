@@ -23,8 +23,8 @@ class TellsLate(SimulatedTestbed):
 
     until = 0.0
 
-    def seen(self, host: str, mesh: str) -> DaemonView | None:
-        seen = super().seen(host, mesh)
+    def daemon_view(self, host: str, mesh: str) -> DaemonView | None:
+        seen = super().daemon_view(host, mesh)
         news = host == "peers-2" and 10.0 <= self.now < 10.0 + self.until
         return replace(seen, digest="news") if news and seen is not None else seen
 
@@ -37,7 +37,7 @@ def test_a_check_at_the_end_has_a_short_grace_period(until: float, held: bool) -
     )
     stage = TellsLate(script, 8, 1)
     stage.until = until
-    done = ScenarioRunner(script, stage, 8, 1).play()
+    done = ScenarioRunner(script, stage, 8, 1).run()
     assert verdict(done, "converged").held == held
 
 

@@ -48,7 +48,7 @@ def test_a_link_keeps_its_own_delay_and_loss_when_a_fault_ends(end: str) -> None
 def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_off() -> None:
     isolated = "timeline: [{isolate: peers-2}, {at: 1 s, isolate: {hosts: peers-2, receiving: yes}, as: deaf}]\n"
     _, stage = run(isolated + "lasts: 40 s\n")
-    seen = {name: stage.seen(name, "demo") for name in stage.hosts}
+    seen = {name: stage.daemon_view(name, "demo") for name in stage.hosts}
     thought = {name: one.silent for name, one in seen.items() if one is not None}
     others = frozenset(thought) - {"peers-2"}
     assert thought["peers-2"] == others

@@ -1,0 +1,80 @@
+"""Defines the script verbs that send a command to a daemon, such as `join` and `evict`.
+Each class is one verb, and its docstring appears in the JSON schema (see `actions.py`)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from scenarios.script.selectors import Selection
+from scenarios.script.values import (
+    FIRST_MESH,
+    Count,
+    Mesh,
+    Seconds,
+)
+from scenarios.script.verb import AT_ONCE, Category, Command, Every, Hosts, VisibleChange
+
+AN_HOUR = Seconds(3600.0)
+FOUNDER = Selection(())
+
+
+@dataclass(frozen=True, slots=True)
+class Join(Command):
+    """These hosts join a mesh. Its founder invites them with one token that has as many uses."""
+
+    hosts: Hosts
+    mesh: Mesh = FIRST_MESH
+    every: Every = AT_ONCE
+
+    category = Category.REPAIR
+    visible_change = VisibleChange.MEMBERSHIP
+
+
+@dataclass(frozen=True, slots=True)
+class Leave(Command):
+    """These hosts leave a mesh."""
+
+    hosts: Hosts
+    mesh: Mesh = FIRST_MESH
+    every: Every = AT_ONCE
+
+    visible_change = VisibleChange.MEMBERSHIP
+
+
+@dataclass(frozen=True, slots=True)
+class Invite(Command):
+    """The founder makes a token. Later `join`s of this mesh use it."""
+
+    uses: Annotated[Count, "how many hosts can use it"]
+    mesh: Mesh = FIRST_MESH
+    expires: Annotated[Seconds, "after this time it is refused"] = AN_HOUR
+    ephemeral: Annotated[bool, "whether its users leave at `stop` and `restart`, and are hidden when dead"] = False
+
+
+@dataclass(frozen=True, slots=True)
+class Evict(Command):
+    """The founder, who is an admin, evicts these hosts."""
+
+    hosts: Hosts
+    mesh: Mesh = FIRST_MESH
+
+    category = Category.FAULT
+    visible_change = VisibleChange.MEMBERSHIP
+
+
+@dataclass(frozen=True, slots=True)
+class MakeAdmin(Command):
+    """The founder makes these hosts admins."""
+
+    hosts: Hosts
+    mesh: Mesh = FIRST_MESH
+
+
+@dataclass(frozen=True, slots=True)
+class Rules(Command):
+    """An admin gives a mesh rules that allow everything, or nothing."""
+
+    allow: Annotated[bool, "whether they allow everything"]
+    mesh: Mesh = FIRST_MESH
+    hosts: Annotated[Selection, "the admin; by default the founder"] = FOUNDER
