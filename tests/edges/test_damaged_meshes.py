@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import wireguard_text
 from smeg.replacing import replace
-from tests.edges.state_programs import MEMORY
+from tests.edges.disk_faults import MEMORY
 from tests.edges.stores import ID, OTHER, codes, everything, keep, load, mesh, seed
 
 

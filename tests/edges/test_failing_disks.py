@@ -6,15 +6,16 @@ import os
 import random
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from smeg.documents.keys import Secret
 from smeg.replacing import replace
-from tests.edges.state_programs import NO_FSYNC, ROOT, run
+from tests.edges import disk_faults
 from tests.edges.stores import keep, load, mesh, seed
+from tests.helpers.child_calls import ROOT, call_in_child
 
 WRITER = """
 import os, signal, sys
@@ -121,162 +122,36 @@ def test_kill_minus_nine_at_random_points_loses_nothing_that_was_acknowledged(
     assert acknowledged["forgotten"] > 0
 
 
-SHORT = """
-import os, sys
-from dataclasses import replace
-from pathlib import Path
-from smeg.documents.keys import Secret
-from smeg.edges.disk.store import Store
-from smeg.errors import LocalError
-
-def attempt(action, *arguments):
-    try:
-        action(*arguments)
-    except LocalError as error:
-        assert error.problem.code == "store-failed", error
-        assert error.problem.message and error.problem.hint, error
-        return False
-    return True
-
-def state():
-    return store.load_mesh(mesh.id)
-
-folder = Path(sys.argv[1])
-store = Store(folder, os.urandom)
-(mesh,) = store.load().meshes
-saved = []
-"""
-
-
-FULL = """
-short()
-number = 0
-while attempt(store.replace_documents, mesh.id, (), (b"%d " % number * 2000,)):
-    saved.append(b"%d " % number * 2000)
-    number += 1
-    assert number < 1000
-failures = 0
-for again in range(3):
-    failures += not attempt(store.replace_documents, mesh.id, (), (b"big" * 9000,))
-    other = replace(mesh, id="c4" * 16, wireguard=Secret(os.urandom(32)), documents=(b"other" * 8000,))
-    failures += not attempt(store.save_mesh, other)
-    assert not (folder / "meshes" / other.id).exists()
-    failures += not attempt(store.save_mesh, replace(other, id=mesh.id, name="changed"))
-    assert (state().name, state().wireguard) == (mesh.name, mesh.wireguard)
-assert failures == 9, failures
-assert set(state().documents) == {*mesh.documents, *saved}
-enough()
-store.replace_documents(mesh.id, (), (b"after",))
-store.save_mesh(replace(mesh, name="after", wireguard=Secret(bytes(range(32)))))
-store.close()
-store = Store(folder, os.urandom)
-loaded = store.load()
-assert loaded.problems == (), loaded.problems
-assert [one.name for one in loaded.meshes] == ["after"]
-assert set(loaded.meshes[0].documents) == {*mesh.documents, *saved, b"after"}
-store.close()
-print("ok", len(saved))
-"""
-
-
 def test_a_file_size_limit_fails_the_save_and_lifting_it_fixes_everything(tmp_path: Path) -> None:
     keep(tmp_path / "state", mesh(documents=(b"before",)))
-    script = f"""{SHORT}
-import resource
-def short():
-    resource.setrlimit(resource.RLIMIT_FSIZE, (60_000, resource.RLIM_INFINITY))
-def enough():
-    resource.setrlimit(resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
-{FULL}"""
-    assert run(script, str(tmp_path / "state")).startswith("ok")
+    call_in_child(disk_faults.check_saves_with_a_file_size_limit, tmp_path / "state")
 
 
-def on_small_disk(script: str, folder: Path) -> str:
-    """Run a script with a file system of 400 KiB of its own at `folder`. Returns the output."""
+def on_small_disk(check: Callable[[Path], None], folder: Path) -> None:
+    """Call `check` in a child process that has a file system of 400 KiB of its own at `folder`."""
     apart = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
     try:
         subprocess.run([*apart, "true"], check=True, capture_output=True)
     except (OSError, subprocess.CalledProcessError):
         pytest.skip("no mount namespace may be made here")
-    mount = 'mount -t tmpfs -o size=400k,mode=700 none "$1" && exec "$2" -c "$3" "$1/state"'
-    command = [*apart, "sh", "-c", mount, "sh", str(folder), sys.executable, script]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
-
-
-BALLAST = """
-ballast = folder.parent / "ballast"
-def short():
-    with open(ballast, "wb", buffering=0) as file:
-        for size in (4096, 1):
-            try:
-                while True:
-                    file.write(bytes(size))
-            except OSError:
-                pass
-def enough():
-    ballast.unlink()
-"""
-
-
-SEED_STATE = """
-import os, sys
-from pathlib import Path
-from smeg.documents.keys import Secret
-from smeg.edges.disk.store import Store
-from smeg.model.storage.stored_mesh import StoredMesh
-first = Store(Path(sys.argv[1]), os.urandom)
-first.load()
-first.save_mesh(StoredMesh("a2" * 16, "home", bytes(32), "smeg0", 1, Secret(bytes(range(32))), (b"x",),
-                           documents=(b"before",)))
-first.close()
-"""
+    mount = 'mount -t tmpfs -o size=400k,mode=700 none "$0" && exec "$@"'
+    call_in_child(check, folder, wrapper=[*apart, "sh", "-c", mount, str(folder)])
 
 
 def test_a_full_disk_fails_the_save_and_space_fixes_everything(tmp_path: Path) -> None:
-    assert on_small_disk(SEED_STATE + SHORT + BALLAST + FULL, tmp_path).startswith("ok")
+    on_small_disk(disk_faults.check_saves_on_a_full_disk, tmp_path)
 
 
 def test_a_full_disk_does_not_keep_the_daemon_from_loading(tmp_path: Path) -> None:
-    script = (
-        SEED_STATE
-        + SHORT
-        + BALLAST
-        + """
-store.close()
-short()
-for again in range(3):
-    store = Store(folder, os.urandom)
-    loaded = store.load()
-    assert loaded.problems == (), loaded.problems
-    assert loaded.meshes[0].documents == (b"before",)
-    assert not attempt(store.replace_documents, mesh.id, (), (bytes(range(200)) * 200,))
-    store.close()
-enough()
-print("ok")
-"""
-    )
-    assert on_small_disk(script, tmp_path) == "ok"
+    on_small_disk(disk_faults.check_loading_from_a_full_disk, tmp_path)
 
 
 def test_an_fsync_error_means_not_saved_and_costs_nothing_saved_before(tmp_path: Path) -> None:
     keep(tmp_path / "state", mesh(documents=(b"before",)))
-    script = f"""{SHORT}{NO_FSYNC}
-store.replace_documents(mesh.id, (), (b"acknowledged",))
-break_fsync()
-for again in range(3):
-    assert not attempt(store.replace_documents, mesh.id, (), (b"never %d" % again,))
-    assert not attempt(store.save_mesh, replace(mesh, name="never"))
-    assert not attempt(store.save_mesh, replace(mesh, id="c4" * 16))
-assert set(state().documents) == {{b"before", b"acknowledged"}}
-print("ok", flush=True)
-os._exit(0)
-"""
-    output = run(script, str(tmp_path / "state"))
-    if output == "no seccomp":
+    documents = call_in_child(disk_faults.documents_after_fsync_errors, tmp_path / "state")
+    if documents is None:
         pytest.skip("this kernel lets nobody break fsync")
-    assert output == "ok"
+    assert documents == {b"before", b"acknowledged"}
     loaded = load(tmp_path / "state")
     assert loaded.problems == ()
     assert [one.name for one in loaded.meshes] == ["häuser"]

@@ -18,7 +18,8 @@ from hypothesis import strategies as st
 from smeg.documents.keys import Secret, wireguard_text
 from smeg.edges.disk.keyfiles import clear_temporaries, ensure_private_folder, read_secret, write_file, write_secret
 from smeg.errors import LocalError
-from tests.edges.state_programs import MEMORY, NO_FSYNC, ROOT, run
+from tests.edges.disk_faults import MEMORY, is_secret_written_without_fsync
+from tests.helpers.child_calls import ROOT, call_in_child
 
 KEY = bytes(range(100, 132))
 
@@ -157,22 +158,10 @@ def test_a_failed_write_raises_and_leaves_nothing(tmp_path: Path) -> None:
 
 def test_an_fsync_error_means_not_saved_and_the_old_file_stays(tmp_path: Path) -> None:
     write_secret(tmp_path / "key", Secret(KEY))
-    script = f"""{NO_FSYNC}
-import sys
-from pathlib import Path
-from smeg.edges.disk.keyfiles import write_secret
-from smeg.errors import LocalError
-from smeg.documents.keys import Secret
-break_fsync()
-try:
-    write_secret(Path(sys.argv[1]), Secret(bytes(32)))
-except LocalError as error:
-    print(error.problem.code)
-"""
-    output = run(script, str(tmp_path / "key"))
-    if output == "no seccomp":
+    is_written = call_in_child(is_secret_written_without_fsync, tmp_path / "key")
+    if is_written is None:
         pytest.skip("this kernel lets nobody break fsync")
-    assert output == "store-failed"
+    assert not is_written
     assert read_secret(tmp_path / "key") == Secret(KEY)
     assert os.listdir(tmp_path) == ["key"]
 

@@ -12,8 +12,9 @@ import pytest
 from smeg.edges.disk.document_table import DocumentTable
 from smeg.edges.disk.schema import MIGRATIONS
 from smeg.errors import LocalError
-from tests.edges.state_programs import MEMORY, run
+from tests.edges.disk_faults import MEMORY, kill_upgrades
 from tests.edges.stored_documents import DOCUMENTS, LATER, content
+from tests.helpers.child_calls import call_in_child
 
 
 def keep(path: Path) -> None:
@@ -75,67 +76,9 @@ def test_without_a_copy_the_newer_program_is_the_only_remedy(tmp_path: Path) -> 
     assert refused(tmp_path / "state.db").problem.hint == "install the newer version again"
 
 
-KILLED = """
-import os, shutil, signal, sqlite3, sys
-from itertools import count
-from pathlib import Path
-from smeg.edges.disk.document_table import DocumentTable
-from tests.edges.stored_documents import DOCUMENTS, LATER, content
-
-folder = Path(sys.argv[1])
-
-def die_at(moment):
-    "Each statement of SQL is one, and each event that Python tells its auditors: files opened, renamed, removed."
-    passed = count()
-
-    def pass_one(*_):
-        if next(passed) == moment:
-            os.kill(os.getpid(), signal.SIGKILL)
-
-    def connect(*arguments, **how):
-        made = sqlite3.Connection(*arguments, **how)
-        made.set_trace_callback(pass_one)
-        return made
-
-    sqlite3.connect = connect
-    sys.addaudithook(pass_one)
-
-def upgrade(state, moment):
-    child = os.fork()
-    if child == 0:
-        die_at(moment)
-        DocumentTable(state / "state.db", LATER).open()
-        os._exit(0)
-    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-
-found = set()
-for moment in range(500):
-    state = folder / str(moment)
-    shutil.copytree(folder / "before", state)
-    ended = upgrade(state, moment)
-    assert ended in (0, -signal.SIGKILL), ended
-    found.add(tuple(sorted(file.name.split(".")[-1] for file in state.iterdir())))
-    table = DocumentTable(state / "state.db", LATER)
-    assert table.read() == {"a": DOCUMENTS}, moment
-    assert table.take_problems() == ()
-    table.close()
-    assert content(state / "state.db") == (len(LATER), DOCUMENTS), moment
-    copy = DocumentTable(state / "state.db.version-1")
-    assert copy.read() == {"a": DOCUMENTS}, moment
-    copy.close()
-    shutil.rmtree(state)
-    if ended == 0:
-        break
-else:
-    raise SystemExit("it never came to an end")
-assert len(found) > 3, found
-print(moment)
-"""
-
-
 @pytest.mark.slow
 def test_an_upgrade_that_is_killed_at_any_moment_is_done_by_the_next_start() -> None:
     with tempfile.TemporaryDirectory(dir=MEMORY) as folder:
         (Path(folder) / "before").mkdir()
         keep(Path(folder) / "before/state.db")
-        assert int(run(KILLED, folder)) > 20
+        assert call_in_child(kill_upgrades, Path(folder)) > 20

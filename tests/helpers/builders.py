@@ -295,7 +295,7 @@ class MadeMesh:
 
 
 class NodeLedger:
-    """A ledger with its parts as attributes. `take` merges documents and works out what they change."""
+    """A document store with its parts as attributes. `take` merges documents and works out what they change."""
 
     def __init__(self, mesh: str, verifier: Verifier = VERIFIER, store: DocumentStore | None = None) -> None:
         self.mesh = mesh
