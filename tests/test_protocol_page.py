@@ -8,8 +8,8 @@ from pathlib import Path
 from smeg.documents.keys import NodeKey
 from smeg.membership.roster import Verdict
 from smeg.model.routes.load_balancing import DEFAULT, rendezvous
-from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger
-from tests.membership.replicas import ledger_with
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
+from tests.membership.replicas import store_with
 
 PAGE = Path(__file__).parents[1] / "docs/internals/protocol.md"
 MESH = MadeMesh("conflict")
@@ -21,14 +21,14 @@ WEST = ([HUB.record(2).raw], [MESH.evict(LAPTOP).raw])
 EAST = ([LAPTOP.record(5).raw], [PI.leave(2).raw], PRINTER.documents())
 
 
-def after(*messages: list[bytes]) -> NodeLedger:
-    store = ledger_with(HUB, NAS, LAPTOP, PI)
+def after(*messages: list[bytes]) -> NodeStore:
+    store = store_with(HUB, NAS, LAPTOP, PI)
     for message in messages:
         assert store.take(message).changed
     return store
 
 
-def row(title: str, store: NodeLedger) -> str:
+def row(title: str, store: NodeStore) -> str:
     clock, replica = store.replica.clock(), store.replica
     removes = [f"evict {node.label}" for node in NODES if replica.evictions(node.key)]
     removes += [f"{node.label} leaves at {leave.counter}" for node in NODES if (leave := replica.leaves.get(node.key))]

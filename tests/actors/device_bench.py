@@ -32,7 +32,7 @@ from smeg.model.tunnels.interface import (
     WgPeer,
 )
 from smeg.replacing import replace
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
 OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
@@ -48,7 +48,7 @@ SETTLED = 60.0
 @cache
 def members(count: int, endpoint: Endpoint = HERE) -> Members:
     """This node and other members, `count` in total, all with the same endpoint."""
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     for node in (OWN, OTHER):
         store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (endpoint,))).raw])
     table = dict(store.members.items())

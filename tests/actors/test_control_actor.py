@@ -28,17 +28,17 @@ from smeg.local.startup import Keys
 from smeg.model.membership.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
 OWN = HOME.founder("own")
-LEDGER = NodeLedger(HOME.id)
-LEDGER.take(OWN.documents())
-PLAN = desired_state(View(HOME.id, OWN.key, LEDGER.members, frozenset(), (), 51820, 1420, 25), lambda members: [])
+STORE = NodeStore(HOME.id)
+STORE.take(OWN.documents())
+PLAN = desired_state(View(HOME.id, OWN.key, STORE.members, frozenset(), (), 51820, 1420, 25), lambda members: [])
 assert PLAN is not None
 KNOWN = m.MeshAnnounced(HOME.id, "home", "starting")
 STARTED = m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")
-MEMBERS = m.MembersChanged(HOME.id, LEDGER.members)
+MEMBERS = m.MembersChanged(HOME.id, STORE.members)
 APPLIED = m.InterfaceApplied(HOME.id, PLAN)
 TIMEOUT_MS = 60_000
 

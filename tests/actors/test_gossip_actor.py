@@ -16,7 +16,7 @@ from smeg.documents.records import OwnRecord
 from smeg.replacing import replace
 from tests.actors.watched_peers import HOME, LIMITS, OBSERVER, PEER, Processes, at
 from tests.edges.transports import HOST, Outside
-from tests.helpers.builders import NodeLedger
+from tests.helpers.builders import NodeStore
 
 
 def test_the_members_of_a_mesh_that_has_stopped_are_strangers() -> None:
@@ -109,7 +109,7 @@ def test_a_node_that_nobody_can_dial_soon_gives_up_a_connection_that_its_nat_has
     own_record, is_quick
 ) -> None:
     with ExitStack() as stack:
-        own, peer, store = Processes(stack).observer({}), Outside(stack).node(curve=PEER.curve), NodeLedger(HOME.id)
+        own, peer, store = Processes(stack).observer({}), Outside(stack).node(curve=PEER.curve), NodeStore(HOME.id)
         port = peer.transport.port
         for node, record in {
             OBSERVER: OwnRecord("own", at(1), **own_record),

@@ -24,7 +24,7 @@ from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.local.startup import Keys
 from smeg.model.membership.members import Members
 from tests.edges.transports import HOST, fill
-from tests.helpers.builders import MadeMesh, Node, NodeLedger
+from tests.helpers.builders import MadeMesh, Node, NodeStore
 from tests.helpers.nodes import GENEROUS
 
 LIMITS = Limits(handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_max=2.0)
@@ -56,7 +56,7 @@ while True:
 
 def members(mesh: MadeMesh, endpoints_of: dict[Node, tuple[Endpoint, ...]]) -> m.MembersChanged:
     """The members of a mesh, each with the endpoints that its record names."""
-    store = NodeLedger(mesh.id)
+    store = NodeStore(mesh.id)
     for node, endpoints in endpoints_of.items():
         record = node.record(1, OwnRecord(node.label, endpoints))
         store.take([*node.certificates, record.raw])

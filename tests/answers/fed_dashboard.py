@@ -15,7 +15,7 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.states import path_states
 from smeg.paths.view import View
-from tests.helpers.builders import MadeMesh, Node, NodeLedger
+from tests.helpers.builders import MadeMesh, Node, NodeStore
 from tests.paths.agreements import agreed
 
 HOME = MadeMesh("home")
@@ -29,7 +29,7 @@ class FedDashboard:
     """A dashboard that has received the messages of its daemon's actors."""
 
     def __init__(self, *clients: Node) -> None:
-        store = NodeLedger(HOME.id)
+        store = NodeStore(HOME.id)
         for node in (OWN, *OTHERS):
             record = OwnRecord(node.label, (GOSSIP,), (ENDPOINT,), client="tcp+udp" if node in clients else "")
             store.take([*node.certificates, node.record(1, record).raw])

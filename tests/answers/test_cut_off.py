@@ -9,7 +9,7 @@ from smeg.documents.records import OwnRecord
 from smeg.messages import DialResult
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
 OWN, SERVER = HOME.founder("own", serial=1), HOME.founder("server", serial=2)
@@ -24,7 +24,7 @@ HERE, FORMER, FORMER_IPV6 = (
 
 def silent_mesh(*endpoints, **own):
     """The dashboard of a node that hears nobody. The server has these endpoints, and `own` are fields of a record."""
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     store.take([*OWN.certificates, OWN.record(1, OwnRecord("own", (HERE,), (HERE,), **own)).raw])
     store.take(
         [*SERVER.certificates, SERVER.record(1, OwnRecord("server", endpoints, (Endpoint(PUBLIC.host, 51821),))).raw]

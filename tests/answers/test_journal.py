@@ -18,7 +18,7 @@ from smeg.answers.events.journal import MAX_EVENTS, MAX_PER_CHANGE, Journal
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.documents.addresses import node_id
 from smeg.errors import Problem
-from tests.helpers.builders import MadeMesh, Node, NodeLedger
+from tests.helpers.builders import MadeMesh, Node, NodeStore
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.typed import typed
 
@@ -131,7 +131,7 @@ def test_if_many_members_join_at_once_some_are_named_and_the_rest_are_counted(jo
 
 
 def members_of(mesh: MadeMesh, nodes: list[Node]) -> m.MembersChanged:
-    store = NodeLedger(mesh.id)
+    store = NodeStore(mesh.id)
     store.take([document for node in nodes for document in node.documents()])
     return m.MembersChanged(mesh.id, store.members)
 

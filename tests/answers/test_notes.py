@@ -13,7 +13,7 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
-from tests.helpers.builders import MadeMesh, NodeLedger, grant, older, secret
+from tests.helpers.builders import MadeMesh, NodeStore, grant, older, secret
 
 PLAIN = RoutePolicy()
 
@@ -55,7 +55,7 @@ def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
 def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
     mesh = MadeMesh("home")
     one, two, three = (mesh.founder(label, serial=number) for number, label in enumerate(("a", "b", "c"), 1))
-    store = NodeLedger(mesh.id)
+    store = NodeStore(mesh.id)
     for node, name in ((one, "debian"), (two, "debian"), (three, "web")):
         store.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
     view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, store.members))
@@ -68,7 +68,7 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
     mesh = MadeMesh("readable")
     founder = mesh.founder("peer")
     phone = mesh.joined("phone", mesh.invite("phone"), founder, given=grant(Role.CLIENT))
-    store = NodeLedger(mesh.id)
+    store = NodeStore(mesh.id)
     for node in (founder, phone):
         store.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
     view = MeshView(mesh.id, "home")

@@ -17,7 +17,7 @@ from smeg.model.devices import device_list
 from smeg.model.routes import shares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
-from tests.helpers.builders import MadeMesh, NodeLedger, annex_of, grant
+from tests.helpers.builders import MadeMesh, NodeStore, annex_of, grant
 from tests.helpers.mesh_facts import facts_changed
 
 HOME = MadeMesh("home")
@@ -37,7 +37,7 @@ OFFERS = {
 
 
 def household(own, server="198.51.100.1", laptops_are_clients=True, services=(), renamed=()) -> Dashboard:
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     for number, (name, node) in enumerate(NODES.items(), 10):
         host = server if name == "server" else f"192.168.1.{number}"
         record = OwnRecord(

@@ -11,14 +11,14 @@ from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.status.notes import general_notes
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.model.routes.route_policy import RoutePolicy
-from tests.helpers.builders import WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, NodeStore
 
 MESH = MadeMesh("versions")
 OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
 
 
 def view_with(other: OwnRecord) -> MeshView:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*OWN.certificates, OWN.record(1, OwnRecord("own")).raw])
     store.take([*OTHER.certificates, OTHER.record(1, other).raw])
     return MeshView(MESH.id, "home", members=m.MembersChanged(MESH.id, store.members))

@@ -27,7 +27,7 @@ from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Kind, encode, read,
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
 from tests.documents.json_values import JSON
-from tests.helpers.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, secret
+from tests.helpers.builders import QUICK, VERIFIER, MadeMesh, Node, NodeStore, secret
 
 MESH = MadeMesh("documents")
 FOUNDER = MESH.founder()
@@ -108,7 +108,7 @@ def test_one_bit_flipped_anywhere_keeps_a_document_from_counting(document: Any) 
     for byte in range(len(document.raw)):
         altered = bytearray(document.raw)
         altered[byte] ^= 1 << byte % 8
-        store = NodeLedger(MESH.id, verifier)
+        store = NodeStore(MESH.id, verifier)
         store.take([*bundle[:at], bytes(altered), *bundle[at + 1 :]])
         kept = store.everything()
         assert bytes(altered) not in kept
@@ -126,10 +126,10 @@ def test_a_signature_counts_for_its_own_kind_only(document: Any, kind: Kind) -> 
 def test_unknown_fields_and_odd_spelling_survive_as_they_were_signed() -> None:
     content = orjson.dumps({**body(JOINED.record(2).raw), "future": {"a": [1, None]}}, option=orjson.OPT_INDENT_2)
     raw = sign(JOINED.identity, signed_part(Kind.RECORD, content)) + content
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*JOINED.certificates, raw])
     assert store.members[JOINED.key].record.document.raw == raw
-    second = NodeLedger(MESH.id)
+    second = NodeStore(MESH.id)
     second.take(store.everything())
     assert raw in second.everything()
     assert second.replica == store.replica
@@ -139,7 +139,7 @@ def test_a_certificate_with_unknown_fields_admits_and_is_relayed_as_it_was_signe
     content = orjson.dumps({"future": 1, **body(INVITE.document.raw)})
     raw = sign(MESH.admin_seed, signed_part(Kind.INVITE, content)) + content
     joined = MESH.joined("joined", type(INVITE)(read(raw), INVITE.seed), FOUNDER)
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take(joined.documents())
     assert joined.key in store.members
     assert raw in store.everything()
@@ -148,7 +148,7 @@ def test_a_certificate_with_unknown_fields_admits_and_is_relayed_as_it_was_signe
 def test_documents_of_another_mesh_are_refused_one_by_one() -> None:
     other = MadeMesh("another")
     stranger = other.founder()
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*stranger.documents(), other.evict(stranger).raw, stranger.leave(5).raw])
     assert store.store.refused == {"wrong-mesh": 5}
     assert store.everything() == []
@@ -159,7 +159,7 @@ def test_a_document_that_only_claims_this_mesh_is_refused() -> None:
     fields = body(MESH.admin.raw)
     fields["root"] = body(MadeMesh("another").admin.raw)["root"]
     forged = seal(Kind.ADMIN, MESH.id, {k: v for k, v in fields.items() if k not in ("kind", "mesh")}, secret("x"))
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([forged.raw])
     assert store.store.refused == {"wrong-root": 1}
 
@@ -213,7 +213,7 @@ def sized(node: Node, room: int) -> bytes:
 
 
 def test_a_record_may_have_so_many_bytes_and_no_more() -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*FOUNDER.certificates, sized(FOUNDER, MAX_RECORD_BYTES + 1)])
     assert store.members == {}
     store.take([sized(FOUNDER, MAX_RECORD_BYTES)])

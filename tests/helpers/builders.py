@@ -1,7 +1,7 @@
 """Builders for meshes, nodes and the documents that they sign. All keys are derived from labels, so every run sees the
 same bytes.
 
-`NodeLedger` is one replica with everything that verifies its documents, but without a membership core.
+`NodeStore` is one replica with everything that verifies its documents, but without a membership core.
 """
 
 from __future__ import annotations
@@ -294,7 +294,7 @@ class MadeMesh:
         return Node(label, self.id, *keys, serial, (self.admin,), grant())
 
 
-class NodeLedger:
+class NodeStore:
     """A document store with its parts as attributes. `take` merges documents and works out what they change."""
 
     def __init__(self, mesh: str, verifier: Verifier = VERIFIER, store: DocumentStore | None = None) -> None:
@@ -307,8 +307,8 @@ class NodeLedger:
     def take(self, documents: Iterable[bytes], wall: int = WALL) -> StoreChanges:
         return self.store.accept_documents(documents, wall)
 
-    def fork(self) -> NodeLedger:
-        return NodeLedger(self.mesh, self.verifier, self.store.fork())
+    def fork(self) -> NodeStore:
+        return NodeStore(self.mesh, self.verifier, self.store.fork())
 
     def admission(self, node: Node, wall: int = WALL) -> Admission:
         """The `Admission` with which `node` admits others. `node` has to be a member here."""

@@ -23,7 +23,7 @@ from smeg.paths.older.hops import older_hops
 from smeg.paths.relays import relays_of
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant, older, secret
+from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeStore, grant, older, secret
 from tests.paths.sample_members import first_endpoint, no_endpoints
 
 MESH = MadeMesh("wanted")
@@ -43,7 +43,7 @@ def nodes() -> list[Node]:
 
 @cache
 def members() -> Members:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for node in nodes():
         store.take([*node.certificates, node.record(1).raw])
     assert len(store.members) == len(nodes())

@@ -12,7 +12,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 from tests.paths.sample_members import no_endpoints
 
 MESH = MadeMesh("device ipv4")
@@ -24,7 +24,7 @@ ADDRESS = ipv4.mapped(IPv4Network(ipv4.static_client_address(MESH.id, OLD.wiregu
 
 
 def test_neither_an_old_file_nor_a_share_gets_the_address_of_a_device() -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take(document for node in (OWN, PEER, SHARER) for document in node.documents())
     view = View(MESH.id, OWN.key, store.members, frozenset(), (Route(PREFIX, PEER.key, True),), 51820, 1420, 25)
     view = replace(view, static_clients=(OLD,), ipv4=(Route(ADDRESS, SHARER.key),), device_ipv4={PREFIX: ADDRESS})

@@ -13,7 +13,7 @@ from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.endpoint_search import Search
 from smeg.paths.view import View
-from tests.helpers.builders import WALL, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import WALL, MadeMesh, NodeStore, grant
 
 HOME = MadeMesh("home")
 OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
@@ -21,7 +21,7 @@ DEAD, ALIVE = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.2", 51820)
 
 
 def new_planner(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> InterfacePlanner:
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     for node in (OWN, OTHER):
         store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
     view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25)
@@ -79,7 +79,7 @@ def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None
 def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients() -> None:
     """Clients have no endpoints to probe, so they would count as silent for ever."""
     own, client = (HOME.founder(name, serial=3 + n, given=grant(Role.CLIENT)) for n, name in enumerate("ab"))
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     for node in (own, client, OTHER):
         store.take(node.documents())
     planner = InterfacePlanner(

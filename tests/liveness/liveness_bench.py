@@ -25,7 +25,7 @@ from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.roll_call import RollCall
 from smeg.model.membership.members import Members, Ranks
 from smeg.wire import PayloadKind, pack
-from tests.helpers.builders import MadeMesh, NodeLedger, grant
+from tests.helpers.builders import MadeMesh, NodeStore, grant
 
 MESH = MadeMesh("heartbeat")
 HB = 5.0
@@ -37,7 +37,7 @@ SLOW = DetectionConfig(HB, fast=False)
 
 @cache
 def members(peers: int, clients: int = 0) -> Members:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for number in range(peers):
         store.take(MESH.founder(f"peer {number}").documents())
     for number in range(clients):

@@ -6,7 +6,7 @@ from smeg import messages as m
 from smeg.liveness.member_rtts import MemberRtts
 from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 
 MESH = MadeMesh("home")
 NEAR, FAR = MESH.founder("near"), MESH.founder("far")
@@ -14,7 +14,7 @@ QUICK_LINE, SLOW_LINE = RoundTrip(0.02, 0.01), RoundTrip(1.0, 0.25)
 
 
 def members() -> m.MembersChanged:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for node in (NEAR, FAR):
         store.take(node.documents())
     return m.MembersChanged(MESH.id, store.members)

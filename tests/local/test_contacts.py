@@ -15,22 +15,22 @@ from smeg.model.membership.members import Members
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 from tests.local.worlds import context_of
 
 MESH = MadeMesh("introduction")
 OWN = MESH.founder("own")
 RECORD = read_record(OWN.record(1))
 OTHERS = [MESH.founder(f"other {number}") for number in range(8)]
-LEDGER = NodeLedger(MESH.id)
+STORE = NodeStore(MESH.id)
 for each in (OWN, *OTHERS):
-    LEDGER.take(each.documents())
-CONTACTS = tuple(Contact(LEDGER.members[each.key].certified.curve, ()) for each in OTHERS)
+    STORE.take(each.documents())
+CONTACTS = tuple(Contact(STORE.members[each.key].certified.curve, ()) for each in OTHERS)
 
 
 def members_with(count: int) -> Members:
     """This node, and this many of its contacts."""
-    return Members.of({each.key: LEDGER.members[each.key] for each in (OWN, *OTHERS[:count])})
+    return Members.of({each.key: STORE.members[each.key] for each in (OWN, *OTHERS[:count])})
 
 
 def stored(contacts: tuple[Contact, ...]) -> StoredMesh:
@@ -122,7 +122,7 @@ class Node:
     """The stored contacts of this node, in a mesh with one other peer that publishes `endpoint`."""
 
     def __init__(self, endpoint: Endpoint) -> None:
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         for node in (OWN, OTHERS[0]):
             store.take([*node.certificates, node.record(1, OwnRecord(node.label, (endpoint,), ())).raw])
         self._members = m.MembersChanged(MESH.id, store.members)

@@ -22,14 +22,14 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.replacing import replace
 from smeg.routing.received_advertisements import RESTART_DELAY
-from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, record_of
+from tests.helpers.builders import QUICK, MadeMesh, NodeStore, record_of
 from tests.helpers.mesh_facts import facts_changed
 
 MESH = MadeMesh("own annexes")
 NODE = MESH.founder()
-LEDGER = NodeLedger(MESH.id)
-LEDGER.take(NODE.documents())
-MEMBER = LEDGER.members[NODE.key]
+STORE = NodeStore(MESH.id)
+STORE.take(NODE.documents())
+MEMBER = STORE.members[NODE.key]
 CERTIFIED = MEMBER.certified
 
 

@@ -16,7 +16,7 @@ from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
-from tests.helpers.builders import WALL, Node, NodeLedger, grant, secret
+from tests.helpers.builders import WALL, Node, NodeStore, grant, secret
 from tests.local.via_token import ADDRESS, FOUNDER, GONE, INVITE, KEYS, MESH, OTHER, PLACE, TOKEN
 
 PEER = MESH.joined("peer", INVITE, FOUNDER)
@@ -41,8 +41,8 @@ def tell(joining: JoinHandshake, curve: bytes, payload: bytes) -> None:
     joining.receive(m.Received(MESH.id, m.Channel.WELCOME, None, curve, payload), 0.2)
 
 
-def ledger_of(node: Node) -> NodeLedger:
-    store = NodeLedger(MESH.id)
+def store_of(node: Node) -> NodeStore:
+    store = NodeStore(MESH.id)
     store.take(node.documents())
     return store
 
@@ -52,7 +52,7 @@ def test_a_peer_that_the_token_does_not_name_admits(generations: int, contacts: 
     peer = FOUNDER
     for number in range(generations):
         peer = MESH.joined(f"peer {number}", INVITE, peer)
-    curve, admission = x25519_public(peer.curve), ledger_of(peer).admission(peer)
+    curve, admission = x25519_public(peer.curve), store_of(peer).admission(peer)
     joining = found(curve, replace(TOKEN, contacts=contacts))
     for expected in (PayloadKind.CREDENTIAL_REQUEST, PayloadKind.JOIN_REQUEST):
         ((kind, items),) = sent_to(joining, curve, 0.2)
@@ -101,7 +101,7 @@ def test_a_host_that_is_no_peer_is_not_asked_and_cannot_end_the_join(host: Node,
 
 
 def test_a_peer_shows_its_certificates_only_to_the_holder_of_a_token() -> None:
-    curve, admission = x25519_public(PEER.curve), ledger_of(PEER).admission(PEER)
+    curve, admission = x25519_public(PEER.curve), store_of(PEER).admission(PEER)
     foreign = OTHER.invite("any")
     foreign_token = write_token("home", OTHER.admin, foreign.document, foreign.seed, (), (PLACE,)).reveal().decode()
     ((kind, genuine),) = sent_to(found(curve), curve, 0.2)

@@ -8,7 +8,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.records import Record
 from smeg.documents.removes import AdminDocument, Leave
 from smeg.membership.replica import Replica
-from tests.helpers.builders import Node, NodeLedger
+from tests.helpers.builders import Node, NodeStore
 
 Statement = Record | Leave | AdminDocument | Annex
 
@@ -38,8 +38,8 @@ def merged(*replicas: Replica) -> Replica:
     return replica_of(statement for replica in replicas for statement in contents(replica))
 
 
-def ledger_with(*nodes: Node) -> NodeLedger:
-    store = NodeLedger(nodes[0].mesh)
+def store_with(*nodes: Node) -> NodeStore:
+    store = NodeStore(nodes[0].mesh)
     for node in nodes:
         store.take(node.documents())
     return store

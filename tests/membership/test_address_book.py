@@ -20,7 +20,7 @@ from smeg.messages import Channel
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, MadeMesh, Node, grant
-from tests.membership.replicas import ledger_with
+from tests.membership.replicas import store_with
 
 HOME, WORK = MadeMesh("home"), MadeMesh("work")
 FOUNDER, OTHER = HOME.founder(), WORK.founder()
@@ -31,7 +31,7 @@ ENDPOINTS = (Endpoint("192.0.2.9", 1),)
 
 @cache
 def changed(mesh: str, *nodes: Node) -> m.MembersChanged:
-    return m.MembersChanged(mesh, ledger_with(*nodes).members)
+    return m.MembersChanged(mesh, store_with(*nodes).members)
 
 
 def board() -> AddressBook:

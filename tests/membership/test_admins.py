@@ -18,7 +18,7 @@ from smeg.documents.removes import admin_fields, invite_fields, seal_evict
 from smeg.documents.signing import Kind, encode, seal
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict
-from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, remove_of
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeStore, remove_of
 
 MESH = MadeMesh("admins")
 FOUNDER, VICTIM = MESH.founder(), MESH.founder("victim")
@@ -49,7 +49,7 @@ def appoints(about: MadeMesh) -> list[bytes]:
     return [ROOT.raw, seal_admin_change(MESH.id, certificate(about), ROOT, MESH.root, appoints=True).raw]
 
 
-def admins(store: NodeLedger) -> list[bytes]:
+def admins(store: NodeStore) -> list[bytes]:
     return [admin.key for admin in store.roster.admins.current()]
 
 
@@ -72,7 +72,7 @@ STATEMENTS = [
 
 
 def test_a_new_admin_is_known_to_all_and_may_invite_and_eviction() -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*FOUNDER.documents(), *VICTIM.documents()])
     store.take(appoints(SECOND))
     assert admins(store) == keys(FIRST, SECOND)
@@ -83,7 +83,7 @@ def test_a_new_admin_is_known_to_all_and_may_invite_and_eviction() -> None:
 @pytest.mark.parametrize("order", list(permutations(range(4))))
 def test_nothing_counts_that_a_removed_admin_signs_but_what_the_removal_lists(order: tuple[int, ...]) -> None:
     stays = SECOND.joined("stays", earlier := SECOND.invite("earlier"), FOUNDER)
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*FOUNDER.documents(), *VICTIM.documents()])
     messages = stays.documents(), INVITED[1].documents(), [SECOND.admin.raw, EVICTS[1].raw]
     messages = *messages, ends(None, SECOND, earlier.document.hash)
@@ -96,7 +96,7 @@ def test_nothing_counts_that_a_removed_admin_signs_but_what_the_removal_lists(or
 
 def test_of_two_admins_that_remove_each_other_the_older_stays_unless_the_root_key_says_otherwise() -> None:
     for order in permutations([ends(FIRST, SECOND), ends(SECOND, FIRST, FOUNDER.credential)]):
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         store.take(FOUNDER.documents())
         for documents in order:
             store.take(documents)
@@ -106,7 +106,7 @@ def test_of_two_admins_that_remove_each_other_the_older_stays_unless_the_root_ke
 
 
 def test_documents_that_a_thief_voided_count_again_once_the_thief_is_removed() -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*FOUNDER.documents(), *VICTIM.documents(), *appoints(SECOND), *appoints(THIRD)])
     store.take([EVICTS[2].raw])
     assert VICTIM.key not in store.members
@@ -116,7 +116,7 @@ def test_documents_that_a_thief_voided_count_again_once_the_thief_is_removed() -
     store.take(ends(None, SECOND))
     assert VICTIM.key not in store.members
 
-    again = NodeLedger(MESH.id)
+    again = NodeStore(MESH.id)
     again.take([*on_disk, *ends(None, SECOND)])
     assert VICTIM.key not in again.members
 
@@ -128,7 +128,7 @@ def test_a_lasting_eviction_counts_again_when_its_admin_does_whenever_it_came() 
         ends(None, THIRD),
     )
     for order in permutations([evict, end, end_of_end]):
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         store.take([*FOUNDER.documents(), *VICTIM.documents()])
         for documents in order:
             store.take(documents)
@@ -159,18 +159,18 @@ def test_of_the_evictions_that_wait_for_their_admin_one_is_kept_and_the_others_g
 
 def test_a_node_known_only_by_a_void_eviction_is_forgotten() -> None:
     """Otherwise a node that has never received the evict would compare its replica with this one again and again."""
-    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id)
-    for store, eviction in zip(ledgers, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
+    stores = NodeStore(MESH.id), NodeStore(MESH.id)
+    for store, eviction in zip(stores, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
         store.take([*FOUNDER.documents(), *eviction])
         store.take(ends(None, SECOND))
-    one, other = (store.replica for store in ledgers)
+    one, other = (store.replica for store in stores)
     assert list(one) == list(other)
     assert one.digest.of() == other.digest.of()
 
 
 def test_a_removed_admin_cannot_set_free_whom_another_has_evicted() -> None:
     for evict in (SECOND.evict(VICTIM, serial=serial) for serial in (1, 2, 3)):
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         store.take([*FOUNDER.documents(), *VICTIM.documents(), EVICTS[0].raw, SECOND.admin.raw, evict.raw])
         store.take(ends(None, SECOND))
         assert VICTIM.key not in store.members
@@ -178,7 +178,7 @@ def test_a_removed_admin_cannot_set_free_whom_another_has_evicted() -> None:
 
 def test_no_admin_can_replace_or_forge_what_another_has_signed_about_admins() -> None:
     _, change = ends(FIRST, SECOND)
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, change])
     known = store.replica.admin_changes
     assert [remove.raw for remove in known.values()] == [change]
@@ -198,7 +198,7 @@ def test_no_admin_can_replace_or_forge_what_another_has_signed_for_good() -> Non
     fields = {"evicted": encode(VICTIM.key), **admin_fields(evict.node, 99, SECOND.admin)}
     forged = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
     for documents in permutations([evict.raw, plain.raw, forged.raw]):
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         store.take([*FOUNDER.documents(), *VICTIM.documents(), FIRST.admin.raw, SECOND.admin.raw])
         for raw in documents:
             store.take([raw])
@@ -209,15 +209,15 @@ def test_no_admin_can_replace_or_forge_what_another_has_signed_for_good() -> Non
 @QUICK
 @given(st.lists(st.sampled_from(range(len(STATEMENTS))), max_size=40), st.randoms(use_true_random=False))
 def test_replicas_agree_on_admins_and_members_whatever_the_order(order: list[int], random: object) -> None:
-    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id)
-    for store in ledgers:
+    stores = NodeStore(MESH.id), NodeStore(MESH.id)
+    for store in stores:
         for at in order:
             store.take(STATEMENTS[at])
         random.shuffle(order)
     for _ in range(3):
-        ledgers[0].take(ledgers[1].everything())
-        ledgers[1].take(ledgers[0].everything())
-    one, other = ledgers
+        stores[0].take(stores[1].everything())
+        stores[1].take(stores[0].everything())
+    one, other = stores
     assert one.replica == other.replica
     assert one.replica.digest.of() == other.replica.digest.of()
     assert admins(one) == admins(other)
@@ -235,7 +235,7 @@ def test_of_an_admin_that_signed_very_much_all_stays_that_should(order: list[int
         MESH.id, certificate(SECOND), ROOT, MESH.root, WALL, [earlier.document.hash[:8], *others]
     )
     assert len(documents) == 3
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*FOUNDER.documents(), *stays.documents(), *INVITED[1].documents()])
     for at in order:
         assert set(store.members) == {FOUNDER.key, stays.key, INVITED[1].key}, "it counts when it is whole"
@@ -253,7 +253,7 @@ def test_a_removed_admin_can_hide_no_eviction_in_an_admin_change(appointing: boo
     fields |= {"admin": encode(SECOND.admin.raw), "appoints": appointing, "evicted": encode(VICTIM.key)}
     fields |= invite_fields(invite.document.hash, closed=True)
     change = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*FOUNDER.documents(), *VICTIM.documents(), *INVITED[0].documents()])
     steps = [SECOND.admin.raw, change.raw], ends(None, SECOND)
     for documents in reversed(steps) if removed_first else steps:

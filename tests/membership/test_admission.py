@@ -16,8 +16,8 @@ from smeg.documents.signing import Document, read
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, MembershipEnded
 from smeg.replacing import replace
-from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger, grant, secret
-from tests.membership.replicas import ledger_with
+from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeStore, grant, secret
+from tests.membership.replicas import store_with
 
 MESH = MadeMesh("admission")
 FOUNDER = MESH.founder()
@@ -50,11 +50,11 @@ class Joiner:
         return [MESH.admin.raw, self.invite.document.raw, raw], proof, x25519_public(self.keys.curve)
 
 
-def store() -> NodeLedger:
-    return ledger_with(FOUNDER, PEER, CLIENT)
+def store() -> NodeStore:
+    return store_with(FOUNDER, PEER, CLIENT)
 
 
-def first_documents(joiner: Joiner, certified: CertifiedNode, made: NodeLedger) -> list[bytes]:
+def first_documents(joiner: Joiner, certified: CertifiedNode, made: NodeStore) -> list[bytes]:
     """The certificates and the first record of a node that was just admitted."""
     node = replace(joiner.keys, credentials=(read(certified.raw_certificates[-1]),))
     return [*made.chain.ancestry([certified.credential]), node.record(1).raw]
@@ -66,7 +66,7 @@ def code(admission: Admission, documents: list[bytes], proof: bytes, curve: byte
     return refused.value.problem.code
 
 
-def refusal(joiner: Joiner, made: NodeLedger | None = None, wall: int = WALL) -> str:
+def refusal(joiner: Joiner, made: NodeStore | None = None, wall: int = WALL) -> str:
     made = made or store()
     before = made.everything()
     found = code(made.admission(joiner.peer, wall), *joiner.request())
@@ -96,25 +96,25 @@ def test_a_node_that_lost_everything_comes_back_with_its_token_and_its_key() -> 
     assert made.admission(FOUNDER).countersign(*Joiner(serial=2).request()).serial == 2
 
 
-def used_up(made: NodeLedger) -> None:
+def used_up(made: NodeStore) -> None:
     made.admission(FOUNDER).countersign(*Joiner("first").request())
 
 
-def evicted(made: NodeLedger) -> None:
+def evicted(made: NodeStore) -> None:
     made.take([MESH.evict(MESH._bare("joiner", 1)).raw])
 
 
-def left(made: NodeLedger) -> None:
+def left(made: NodeStore) -> None:
     earlier = MESH.joined("joiner", MESH.invite("earlier"), FOUNDER, serial=2)
     made.take([*earlier.documents(), earlier.leave(5).raw])
 
 
-def revoked(made: NodeLedger) -> None:
+def revoked(made: NodeStore) -> None:
     user = MESH.joined("user", INVITE, FOUNDER)
     made.take([*user.documents(), MESH.evict(user).raw])
 
 
-def key_taken(made: NodeLedger) -> None:
+def key_taken(made: NodeStore) -> None:
     """Another node has the joiner's WireGuard key."""
     keys = MESH._bare("joiner", 1)
     thief = MESH.founder("thief")
@@ -142,7 +142,7 @@ def key_taken(made: NodeLedger) -> None:
     ],
 )
 def test_a_request_is_refused_because_of_the_state_of_the_mesh(
-    prepare: Callable[[NodeLedger], None], expected: str
+    prepare: Callable[[NodeStore], None], expected: str
 ) -> None:
     made = store()
     prepare(made)

@@ -17,7 +17,7 @@ from smeg.membership import replica as replica_module
 from smeg.membership.document_store import ANNEX_BYTES_RATE, ANNEXES_BURST
 from smeg.membership.replica import Outcome, Replica
 from smeg.rate_limits import TokenBuckets
-from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
+from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeStore, annex_of, record_of, remove_of
 from tests.membership.replicas import Statement, contents, fill, merged, replica_of
 
 MESH = MadeMesh("annexes")
@@ -161,13 +161,13 @@ def test_a_withdrawn_label_stays_withdrawn_until_the_floor_passes_it() -> None:
 # The checks of the ledger.
 
 
-def store() -> NodeLedger:
-    made = NodeLedger(MESH.id)
+def store() -> NodeStore:
+    made = NodeStore(MESH.id)
     made.take([*FOUNDER.documents(), *AUTHOR.documents()])
     return made
 
 
-def refused(made: NodeLedger, *documents: bytes, now: float | None = None) -> dict[str, int]:
+def refused(made: NodeStore, *documents: bytes, now: float | None = None) -> dict[str, int]:
     digest = made.replica.digest.of()
     made.store.accept_documents(documents, WALL, now)
     assert made.replica.digest.of() == digest
@@ -192,7 +192,7 @@ def test_an_annex_that_its_node_did_not_sign_is_refused() -> None:
 
 
 def test_an_annex_of_somebody_unknown_waits_for_its_record() -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     annex = AUTHOR.annex("x")
     changes = made.take([annex.raw])
     assert (changes.annexes, changes.waiting) == ([], [annex.raw])
@@ -263,17 +263,17 @@ def test_no_annex_of_a_removed_node_is_kept_in_any_order(order: int, evicted: bo
         obsolete += made.take([document.raw]).obsolete
     assert AUTHOR.key not in made.replica.annexes
     assert set(obsolete) == ({documents[0].hash, documents[1].hash} if order == 1 else set())
-    assert made.replica.digest.of() == ledger_with(remove).replica.digest.of()
+    assert made.replica.digest.of() == store_with(remove).replica.digest.of()
 
 
-def ledger_with(remove: Document) -> NodeLedger:
+def store_with(remove: Document) -> NodeStore:
     made = store()
     made.take([remove.raw])
     return made
 
 
 def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
-    made = ledger_with(MESH.evict(AUTHOR))
+    made = store_with(MESH.evict(AUTHOR))
     again = MESH.joined("author", MESH.invite("again"), FOUNDER, serial=2)
     made.take([*again.certificates, again.record(5, OwnRecord("author", floor=5)).raw])
     made.take([AUTHOR.annex("x", 2).raw, AUTHOR.annex("x", 6).raw])
@@ -301,7 +301,7 @@ def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk
 @given(st.lists(st.sampled_from(everything()), max_size=50), st.integers(1, 7))
 def test_the_stored_annexes_restore_the_same_replica(order: list[Statement], portion: int) -> None:
     """It is enough to store the documents that are reported as new, without those that are reported as obsolete."""
-    made, disk = NodeLedger(MESH.id), dict[bytes, bytes]()
+    made, disk = NodeStore(MESH.id), dict[bytes, bytes]()
     credentials = [raw for node in NODES for raw in node.certificates]
     for at in range(0, len(order), portion):
         changes = made.take([*credentials, *(each.raw for each in order[at : at + portion])])
@@ -310,7 +310,7 @@ def test_the_stored_annexes_restore_the_same_replica(order: list[Statement], por
         new = [each.raw for found in changes.changed.values() for each in found]
         new += [*changes.certificates, *(annex.raw for annex in changes.annexes)]
         disk.update((read(raw).hash, raw) for raw in new)
-    again = NodeLedger(MESH.id)
+    again = NodeStore(MESH.id)
     again.take(sorted(disk.values()))
     assert again.replica == made.replica
     assert sorted(disk.values()) == sorted(made.everything())

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from smeg.documents.records import OwnRecord, seal_record
 from smeg.documents.removes import seal_evict, seal_leave
 from smeg.documents.signing import Document, Kind, seal
-from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeStore, grant
 from tests.membership.universe import universe
 
 MESH = MadeMesh("intake")
@@ -19,13 +19,13 @@ JOINED = MESH.joined("joined", INVITE, FOUNDER)
 EVERYTHING = sorted({raw for document, credentials in universe().statements for raw in (*credentials, document.raw)})
 
 
-def store() -> NodeLedger:
-    made = NodeLedger(MESH.id)
+def store() -> NodeStore:
+    made = NodeStore(MESH.id)
     made.take([*FOUNDER.documents(2), *JOINED.documents(2)])
     return made
 
 
-def refused(made: NodeLedger, *documents: bytes) -> dict[str, int]:
+def refused(made: NodeStore, *documents: bytes) -> dict[str, int]:
     """The number of refusals of these documents, by code. Checks that nothing else has changed."""
     before, counted = made.everything(), made.store.refused.copy()
     changes = made.take(documents)
@@ -36,7 +36,7 @@ def refused(made: NodeLedger, *documents: bytes) -> dict[str, int]:
 
 
 def test_an_accepted_record_is_reported_once_with_its_certificates() -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     changes = made.take(JOINED.documents())
     assert set(changes.changed) == changes.newly_certified == {JOINED.key}
     assert changes.certificates == JOINED.certificates
@@ -76,7 +76,7 @@ def test_a_record_under_another_nodes_credential_is_refused() -> None:
 
 @pytest.mark.parametrize("absent", JOINED.credentials, ids=lambda document: document.kind.value)
 def test_a_record_whose_certificates_are_missing_is_asked_for(absent: Document) -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     changes = made.take(raw for raw in JOINED.documents() if raw != absent.raw)
     assert changes.incomplete == {JOINED.key}
     assert made.members == {}
@@ -96,11 +96,11 @@ def test_only_the_node_itself_leaves() -> None:
     made = store()
     for_another = seal_leave(MESH.id, FOUNDER.key, 1, 9, JOINED.identity)
     assert refused(made, for_another.raw) == {"bad-signature": 1}
-    assert refused(NodeLedger(MESH.id), JOINED.leave(5).raw) == {"unknown-node": 1}
+    assert refused(NodeStore(MESH.id), JOINED.leave(5).raw) == {"unknown-node": 1}
 
 
 def test_a_leave_counts_although_it_comes_before_the_record_in_one_message() -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     made.take([JOINED.leave(5).raw, *JOINED.documents(4)])
     assert made.members == {}
     made.take([JOINED.record(6).raw])
@@ -108,14 +108,14 @@ def test_a_leave_counts_although_it_comes_before_the_record_in_one_message() -> 
 
 
 def test_an_evict_of_somebody_unknown_waits_for_it() -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     made.take([MESH.admin.raw, MESH.evict(JOINED).raw])
     made.take(JOINED.documents())
     assert made.members == {}
 
 
 def test_one_bad_document_does_not_spoil_the_rest_of_its_message() -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     made.take([b"", b"x" * 100, *FOUNDER.certificates, bytes(64) + b"{}", FOUNDER.record().raw])
     assert set(made.members) == {FOUNDER.key}
     assert made.store.refused == {"malformed": 2, "unknown-kind": 1}
@@ -145,7 +145,7 @@ def test_a_document_of_a_future_kind_is_refused_alone() -> None:
 @given(st.lists(st.sampled_from(range(len(EVERYTHING))), max_size=60), st.integers(1, 7))
 def test_documents_in_any_order_and_any_portions_come_to_the_same_in_the_end(order: list[int], portion: int) -> None:
     """A document that arrived too early to be of use is still known to the other side."""
-    made, other = NodeLedger(universe().mesh.id), NodeLedger(universe().mesh.id)
+    made, other = NodeStore(universe().mesh.id), NodeStore(universe().mesh.id)
     for at in range(0, len(order), portion):
         made.take(EVERYTHING[index] for index in order[at : at + portion])
     other.take(EVERYTHING[index] for index in order)
@@ -162,7 +162,7 @@ def test_a_replica_that_is_kept_on_disk_comes_back_the_same(
     order: list[tuple[Document, tuple[bytes, ...]]],
 ) -> None:
     """It is enough to store the documents that are reported as new, without those that are reported as obsolete."""
-    made, disk = NodeLedger(universe().mesh.id), dict[bytes, bytes]()
+    made, disk = NodeStore(universe().mesh.id), dict[bytes, bytes]()
     for document, credentials in order:
         changes = made.take([*credentials, document.raw])
         statements = [s.document.raw for found in changes.changed.values() for s in found]
@@ -170,7 +170,7 @@ def test_a_replica_that_is_kept_on_disk_comes_back_the_same(
             disk[VERIFIER.read(raw).document.hash] = raw
         for obsolete in changes.obsolete:
             del disk[obsolete]
-    again = NodeLedger(universe().mesh.id)
+    again = NodeStore(universe().mesh.id)
     again.take(sorted(disk.values()))
     assert again.replica == made.replica
     assert again.members == made.members
@@ -178,7 +178,7 @@ def test_a_replica_that_is_kept_on_disk_comes_back_the_same(
 
 @pytest.mark.parametrize("wall", [WALL, WALL + 301 * 24 * 3600])
 def test_expiry_depends_on_the_clock_and_deletes_no_record(wall: int) -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     made.take(JOINED.documents(), wall)
     assert (JOINED.key in made.members) == (wall == WALL)
     assert JOINED.key in made.replica.records

@@ -12,7 +12,7 @@ from smeg.membership.document_store import MAX_AUTHORS, DocumentStore
 from smeg.membership.roster import Roster
 from smeg.replacing import replace
 from smeg.wire import MAX_PAYLOAD, unpack
-from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeStore, grant
 from tests.membership.universe import universe
 
 MESH = MadeMesh("ledger")
@@ -22,14 +22,14 @@ CREDENTIALS = list(universe().by_credential())
 INVITES = {node.invite.document.hash for node in universe().nodes if node.invite is not None}
 
 
-def taken(made: NodeLedger, order: Iterable[int]) -> NodeLedger:
+def taken(made: NodeStore, order: Iterable[int]) -> NodeStore:
     for index in order:
         document, credentials = universe().statements[index]
         made.take([*credentials, document.raw])
     return made
 
 
-def same(one: NodeLedger, other: NodeLedger) -> None:
+def same(one: NodeStore, other: NodeStore) -> None:
     """Check that two ledgers give the same answer to every question."""
     assert one.replica == other.replica
     assert list(one.replica) == list(other.replica)
@@ -49,8 +49,8 @@ def same(one: NodeLedger, other: NodeLedger) -> None:
     assert one.store.repair.documents(one.replica) == other.store.repair.documents(other.replica)
 
 
-def fresh() -> NodeLedger:
-    return NodeLedger(universe().mesh.id)
+def fresh() -> NodeStore:
+    return NodeStore(universe().mesh.id)
 
 
 @QUICK
@@ -113,21 +113,21 @@ def test_every_payload_of_a_repair_can_be_used_when_those_before_it_were() -> No
     """Otherwise a node certificate could arrive without its countersignature. It would be forgotten, and everything
     that depends on it would be requested again."""
     invite = MESH.invite("line", uses=200)
-    made, node = NodeLedger(MESH.id), FOUNDER
+    made, node = NodeStore(MESH.id), FOUNDER
     for index in range(200):
         node = MESH.joined(f"line {index}", invite, replace(node, credentials=node.credentials[-1:]), proven=False)
         made.take([*FOUNDER.certificates, *node.certificates, node.record().raw])
     payloads = made.store.repair.documents(made.replica)
     assert len(payloads) > 2
     assert all(len(payload) <= MAX_PAYLOAD for payload in payloads)
-    joiner = NodeLedger(MESH.id)
+    joiner = NodeStore(MESH.id)
     for payload in payloads:
         assert not joiner.take(unpack(payload)[1]).incomplete
     same(made, joiner)
 
 
 def test_the_members_of_a_document_store_are_one_table_until_they_change() -> None:
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     made.take(FOUNDER.documents())
     before, fork = made.members, made.fork()
     made.take(FOUNDER.documents())
@@ -142,7 +142,7 @@ def test_the_members_of_a_document_store_are_one_table_until_they_change() -> No
 def test_the_rate_of_an_author_is_forgotten_when_it_has_been_quiet() -> None:
     invite = MESH.invite("authors", uses=40)
     authors = [MESH.joined(f"author {index}", invite, FOUNDER) for index in range(40)]
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     for author in authors:
         made.store.accept_documents(author.documents(), WALL, 0.0)
     rates = made.store._record_rates
@@ -157,7 +157,7 @@ def test_the_rate_of_an_author_is_forgotten_when_it_has_been_quiet() -> None:
 def test_certificates_that_were_renewed_are_forgotten_unless_they_are_ancestors_of_others() -> None:
     node = MESH.joined("node", MESH.invite("node"), FOUNDER)
     admitted = MESH.joined("admitted", MESH.invite("admitted"), node)
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     made.take([*FOUNDER.documents(), *node.documents(), *admitted.documents()])
     known = len(made.chain.documents())
     for year in range(9):
@@ -172,7 +172,7 @@ def test_certificates_that_were_renewed_are_forgotten_unless_they_are_ancestors_
 
 def test_a_use_of_a_token_is_not_given_back_when_the_node_joins_again_with_another() -> None:
     first, second = MESH.invite("first"), MESH.invite("second")
-    made = NodeLedger(MESH.id)
+    made = NodeStore(MESH.id)
     made.take([*FOUNDER.documents(), *MESH.joined("node", first, FOUNDER).documents()])
     made.take(MESH.joined("node", second, FOUNDER, serial=2).documents(counter=2))
     assert len(made.chain.users(first.document.hash)) == len(made.chain.users(second.document.hash)) == 1

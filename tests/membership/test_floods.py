@@ -18,7 +18,7 @@ from smeg.membership.chain import EXTRA_CREDENTIALS
 from smeg.membership.document_store import RECORDS_BURST
 from smeg.membership.roster import Verdict
 from smeg.wire import PayloadKind, pack, unpack
-from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
 from tests.membership import cores
 
 MESH = MadeMesh("flood")
@@ -36,10 +36,10 @@ def users() -> tuple[Node, ...]:
     return tuple(found[1:])
 
 
-def exchanged(*ledgers: NodeLedger) -> None:
+def exchanged(*stores: NodeStore) -> None:
     for _ in range(4):
-        for store in ledgers:
-            for other in ledgers:
+        for store in stores:
+            for other in stores:
                 if other is not store:
                     store.take(other.everything())
 
@@ -49,9 +49,9 @@ def exchanged(*ledgers: NodeLedger) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirmed: bool) -> None:
     random = Random(seed)
-    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
+    stores = NodeStore(MESH.id), NodeStore(MESH.id), NodeStore(MESH.id)
     some = users()[5], users()[-1]
-    for store in ledgers:
+    for store in stores:
         store.take(FOUNDER.documents())
         known = random.sample(users(), len(users()) - random.randint(0, 5))
         for node in known:
@@ -59,8 +59,8 @@ def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirme
         if confirmed:
             store.take([document.raw for document in MESH.confirm(some)])
             store.take(raw for node in some for raw in node.documents())
-    exchanged(*ledgers)
-    first, *others = ledgers
+    exchanged(*stores)
+    first, *others = stores
     assert all(store.replica == first.replica and store.members == first.members for store in others)
     assert all(store.replica.digest.of() == first.replica.digest.of() for store in others)
     assert len(first.replica.records) <= 1 + MOST + len(some)
@@ -82,14 +82,14 @@ def test_replicas_become_equal_whoever_vouches_for_whom(plan: list[tuple[int, in
     confirmed = random.sample(nodes[1:], random.randint(0, 4))
     lists = MESH.confirm(confirmed, 1), MESH.confirm([*confirmed[:1], *in_the_same_lists(confirmed[1:])], 2)
     messages = [*(node.documents() for node in nodes), *([MESH.admin.raw, *(d.raw for d in each)] for each in lists)]
-    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
+    stores = NodeStore(MESH.id), NodeStore(MESH.id), NodeStore(MESH.id)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(chain, "EXTRA_CREDENTIALS", 1)
-        for store in ledgers:
+        for store in stores:
             for documents in random.sample(messages, random.randint(0, len(messages))):
                 store.take(documents)
-        exchanged(*ledgers)
-    assert all(each.replica == ledgers[0].replica and each.members == ledgers[0].members for each in ledgers)
+        exchanged(*stores)
+    assert all(each.replica == stores[0].replica and each.members == stores[0].members for each in stores)
 
 
 def in_the_same_lists(nodes: list[Node]) -> list[Node]:
@@ -116,18 +116,18 @@ def test_a_member_that_was_flooded_with_certificates_alone_passes_them_to_one_th
 
 
 def test_the_earliest_users_of_a_flooded_token_stay() -> None:
-    invite, store = MESH.invite("another"), NodeLedger(MESH.id)
+    invite, store = MESH.invite("another"), NodeStore(MESH.id)
     nodes = [MESH.joined(f"other {number}", invite, FOUNDER, serial=number, proven=False) for number in range(MOST + 5)]
     for node in nodes[::-1]:
         store.take(node.documents())
     assert set(store.replica.records) == {node.key for node in nodes[:MOST]}
-    anew = NodeLedger(MESH.id)
+    anew = NodeStore(MESH.id)
     anew.take(store.everything())
     assert anew.replica == store.replica
 
 
 def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified() -> None:
-    store = NodeLedger(MESH.id, Verifier())
+    store = NodeStore(MESH.id, Verifier())
     store.take(FOUNDER.documents())
     records = [FOUNDER.record(counter).raw for counter in range(2, 400)]
     annexes = [FOUNDER.annex("x", counter).raw for counter in range(2, 1002)]
@@ -141,7 +141,7 @@ def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified(
 
 
 def test_a_node_that_signs_records_without_pause_is_slowed_down_and_others_are_not() -> None:
-    store, victim = NodeLedger(MESH.id), MESH.founder("victim")
+    store, victim = NodeStore(MESH.id), MESH.founder("victim")
     for node in (FOUNDER, victim):
         store.take(node.documents())
     for counter in range(2, 60):

@@ -8,7 +8,7 @@ from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.records import MAX_LIST_ENTRIES
 from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
 from smeg.membership.roster import Verdict
-from tests.helpers.builders import WALL, MadeMesh, NodeLedger, record_of, secret
+from tests.helpers.builders import WALL, MadeMesh, NodeStore, record_of, secret
 
 MESH = MadeMesh("forgetting")
 FOUNDER = MESH.founder()
@@ -20,7 +20,7 @@ FORGETTING = seal_forgotten_records(MESH.id, MESH.admin, MESH.admin_seed, [recor
 def test_the_order_of_the_documents_does_not_matter_and_a_newer_record_brings_the_node_back() -> None:
     messages = [DEAD.documents(), [MESH.admin.raw, FORGETTING]]
     for order in (messages, messages[::-1]):
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         for documents in order:
             store.take(documents)
         assert store.fork().roster.verdict(DEAD.key, WALL) is Verdict.FORGOTTEN
@@ -32,7 +32,7 @@ def test_the_order_of_the_documents_does_not_matter_and_a_newer_record_brings_th
 
 
 def test_only_an_admin_can_forget() -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     forged = seal_forgotten_records(MESH.id, MESH.admin, secret("other"), [record_of(DEAD.record())], WALL)
     store.take([*DEAD.documents(), forged.raw])
     assert DEAD.key in store.members
@@ -41,7 +41,7 @@ def test_only_an_admin_can_forget() -> None:
 @pytest.mark.long
 def test_a_full_list_fits_into_a_document() -> None:
     records = [record_of(DEAD.record(counter)) for counter in range(1, MAX_LIST_ENTRIES + 1)]
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*DEAD.documents(), seal_forgotten_records(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
     assert list(store.roster.forgotten) == [DEAD.key]
 

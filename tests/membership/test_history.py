@@ -17,7 +17,7 @@ from smeg.documents.removes import Remove, seal_evict
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.membership.history import entries
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 from tests.local.worlds import UntracedWorld, quick_mesh
 
 Events = list[tuple[str, str, str]]
@@ -137,7 +137,7 @@ def test_tags_have_one_spelling_and_their_changes_are_listed(tmp_path: Path) -> 
 def test_an_eviction_is_listed_although_its_reason_cannot_be_shown(reason: str) -> None:
     """A newer Python knows more printable characters, so an honest admin can sign such a reason."""
     mesh = MadeMesh("history")
-    node, store = mesh.founder(), NodeLedger(mesh.id)
+    node, store = mesh.founder(), NodeStore(mesh.id)
     eviction = seal_evict(mesh.id, node.key, node.serial, mesh.admin, mesh.admin_seed, frozenset(), reason)
     store.take([*node.documents(), eviction.raw])
     assert [entry.detail for entry in entries(store.store) if entry.what == "evicted"] == [""]

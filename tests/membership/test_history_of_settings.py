@@ -18,7 +18,7 @@ from smeg.model.devices.evictions import setting_name
 from smeg.model.settings import name_merging
 from smeg.model.settings.name_merging import RecordWrite
 from smeg.model.settings.setting_kinds import KINDS
-from tests.helpers.builders import WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, NodeStore
 from tests.local.admins_world import AdminsWorld
 from tests.released import programs
 from tests.released.kept import COMMITS
@@ -123,7 +123,7 @@ def test_odd_values_show_only_what_their_signer_has_signed(
     setting: str, value: bytes, shown: list[tuple[str, str]]
 ) -> None:
     mesh = MadeMesh("history")
-    store, signed = NodeLedger(mesh.id), seal_setting(mesh.id, setting, 1, value, mesh.admin, mesh.admin_seed, WALL)
+    store, signed = NodeStore(mesh.id), seal_setting(mesh.id, setting, 1, value, mesh.admin, mesh.admin_seed, WALL)
     store.take([*mesh.founder().documents(), *(each.raw for each in signed)])
     found = [entry for entry in entries(store.store) if entry.what in EVENTS]
     assert [(entry.name, entry.detail) for entry in found] == shown

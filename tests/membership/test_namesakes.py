@@ -12,7 +12,7 @@ from smeg.membership.name_conflicts import NameConflictCheck, name_keepers
 from smeg.model.membership.members import Members
 from smeg.names.index import MeshNames
 from smeg.schedule import Schedule
-from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
 NODES = [HOME.founder(f"n{number}") for number in range(5)]
@@ -21,7 +21,7 @@ NODES = [HOME.founder(f"n{number}") for number in range(5)]
 def members(before: list[set[int]], name: str = "web") -> Members:
     """Members that share one name. `before`: for each of them, the members that had the name earlier, according to its
     record."""
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     for node, earlier in zip(NODES, before, strict=False):
         own = OwnRecord(name, earlier_holders=tuple(sorted(NODES[one].key for one in earlier)))
         store.take([*node.certificates, node.record(1, own).raw])

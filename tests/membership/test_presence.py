@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import KEY_PREFIX_BYTES, MAX_REPORT_ENTRIES, PresenceReport, read_presence_report
 from smeg.documents.records import OwnRecord
 from smeg.membership.presence import YEAR
-from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant
+from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeStore, grant
 
 MESH = MadeMesh("presence")
 TODAY = WALL // DAY
@@ -47,11 +47,11 @@ def all_report(
 
 
 def staying(reports: list[list[bytes]]) -> set[NodeKey]:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for documents in reports:
         store.take(documents)
     store.roster.expire(WALL)
-    anew = NodeLedger(MESH.id)
+    anew = NodeStore(MESH.id)
     anew.take(store.everything())
     anew.roster.expire(WALL)
     assert anew.members == store.members
@@ -117,7 +117,7 @@ def test_members_that_were_forgotten_while_an_admin_was_there_cannot_vouch_for_e
 
     reports = [reporting(node, today, seen_by(node, [*honest, admin])) for node in (*honest, admin)]
     reports += [reporting(node, today, seen_by(node, ring)) for node in (one, other)]
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for documents in reports:
         store.take(documents, today * DAY)
     store.roster.expire(today * DAY)

@@ -18,8 +18,8 @@ from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
 from smeg.membership.roster import Verdict
 from smeg.replacing import replace
-from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeLedger
-from tests.membership.replicas import ledger_with
+from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeStore
+from tests.membership.replicas import store_with
 
 MESH = MadeMesh("roster")
 FOUNDER, SECOND = MESH.founder("founder"), MESH.founder("second")
@@ -30,7 +30,7 @@ def test_the_nodes_that_an_evicted_peer_admitted_are_orphaned_unless_listed() ->
     peer = MESH.joined("peer", invite, FOUNDER)
     kept, smuggled = MESH.joined("kept", invite, peer), MESH.joined("smuggled", invite, peer)
     for documents in ([MESH.evict(peer, [kept])], [MESH.evict(peer, [kept]), peer.leave(9, serial=99)]):
-        store = ledger_with(FOUNDER, peer, kept)
+        store = store_with(FOUNDER, peer, kept)
         store.take(document.raw for document in documents)
         store.take(smuggled.documents())
         assert store.roster.verdict(kept.key, WALL) is Verdict.MEMBER
@@ -46,7 +46,7 @@ def test_an_evicted_peer_lets_nobody_in_through_a_second_identity(between_is_kno
     peer = MESH.joined("peer", invite, FOUNDER)
     middleman = MESH.joined("middleman", invite, peer)
     smuggled = MESH.joined("smuggled", invite, middleman)
-    store = ledger_with(FOUNDER, peer)
+    store = store_with(FOUNDER, peer)
     steps = [[MESH.evict(peer).raw], middleman.documents() if between_is_known else [], smuggled.documents()]
     for documents in steps if evict_first else steps[::-1]:
         store.take(documents)
@@ -61,7 +61,7 @@ def test_an_ended_invitation_admits_nobody_whichever_peer_countersigns() -> None
     returned = MESH.joined("returned", invite, SECOND)
     evict = MESH.evict(evicted, [honest], closed=True)
     for order in ([evict.raw], returned.documents()), (returned.documents(), [evict.raw]):
-        store = ledger_with(FOUNDER, SECOND, evicted, honest)
+        store = store_with(FOUNDER, SECOND, evicted, honest)
         for documents in order:
             store.take(documents)
         assert set(store.members) == {FOUNDER.key, SECOND.key, honest.key}
@@ -75,7 +75,7 @@ def test_all_agree_about_a_node_that_came_back_and_was_evicted_again_whatever_ar
     evicts = [MESH.evict(stay, closed=True).raw for stay in stays]
     members = []
     for known in (evicts, evicts[::-1], evicts[1:]):
-        store = ledger_with(FOUNDER, *others)
+        store = store_with(FOUNDER, *others)
         for raw in known:
             store.take([raw])
         members.append(set(store.members))
@@ -95,12 +95,12 @@ def test_a_later_eviction_of_the_same_node_takes_nothing_back_whatever_the_order
     evicts = MESH.lasting_evict(stays[0], [honest], closed=True), deputy.lasting_evict(stays[1], [smuggled])
     latest = [deputy.admin.raw, deputy.evict(stays[1], [smuggled]).raw]
     for order in permutations([[evicts[0].raw], [deputy.admin.raw, evicts[1].raw], latest, late.documents()]):
-        store = ledger_with(FOUNDER, SECOND, honest, smuggled)
+        store = store_with(FOUNDER, SECOND, honest, smuggled)
         for documents in order:
             store.take(documents)
         store.take(hidden.documents(7))
         assert set(store.members) == {FOUNDER.key, SECOND.key, honest.key}
-        anew = NodeLedger(MESH.id)
+        anew = NodeStore(MESH.id)
         anew.take(store.everything())
         assert anew.members == store.members
         assert anew.roster.removals.is_invite_void(first.document.hash)
@@ -111,7 +111,7 @@ def test_of_two_admins_that_cancel_a_token_neither_lets_in_whom_the_other_has_ke
     honest, one, other = (MESH.joined(name, token, FOUNDER) for name in ("honest", "one", "other"))
     ends = [MESH.cancel(token, [honest, one]).raw], [deputy.admin.raw, deputy.cancel(token, [honest, other]).raw]
     for order in (ends, ends[::-1]):
-        store = ledger_with(FOUNDER, honest, one, other)
+        store = store_with(FOUNDER, honest, one, other)
         for documents in order:
             store.take(documents)
         assert set(store.members) == {FOUNDER.key, honest.key}
@@ -119,7 +119,7 @@ def test_of_two_admins_that_cancel_a_token_neither_lets_in_whom_the_other_has_ke
 
 def test_gone_members_are_reported_as_left_or_evicted() -> None:
     leaver, evicted = MESH.founder("leaver"), MESH.founder("evicted")
-    store = ledger_with(FOUNDER, leaver, evicted)
+    store = store_with(FOUNDER, leaver, evicted)
     before = store.members
     store.take([leaver.leave(5).raw, MESH.evict(evicted).raw])
     assert dict(store.roster.departures(before, WALL)) == {leaver.key: "leave", evicted.key: "evict"}
@@ -127,7 +127,7 @@ def test_gone_members_are_reported_as_left_or_evicted() -> None:
 
 def test_the_nodes_that_an_evicted_founder_admitted_are_orphaned_though_no_invite_ends() -> None:
     admitted = MESH.joined("admitted", MESH.invite("of a founder"), SECOND)
-    store = ledger_with(FOUNDER, SECOND, admitted)
+    store = store_with(FOUNDER, SECOND, admitted)
     store.take([MESH.evict(SECOND).raw])
     assert set(store.members) == {FOUNDER.key}
 
@@ -142,7 +142,7 @@ def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
     about = VERIFIER.read(deputy.admin.raw)
     assert isinstance(about, AdminCertificate)
     documents = [MESH.lasting_evict(host, closed=True).raw, seal_admin_change(MESH.id, about, root, MESH.root).raw]
-    store = ledger_with(FOUNDER, host, fellow, admitted, below, by_deputy)
+    store = store_with(FOUNDER, host, fellow, admitted, below, by_deputy)
     store.take([root.raw, *documents])
     assert set(store.members) == {FOUNDER.key}
     assert store.roster.proof_of_removal(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
@@ -155,7 +155,7 @@ def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
     ):
         assert store.roster.proof_of_removal(node.key, x25519_public(FOUNDER.curve)) == []
         assert [remove.raw for remove in store.roster.proof_of_removal(node.key, x25519_public(node.curve))] == [why]
-        own = ledger_with(node)
+        own = store_with(node)
         own.take([root.raw, why])
         assert node.key not in own.members
 
@@ -164,7 +164,7 @@ def test_a_countersignature_under_a_newer_certificate_stays_valid() -> None:
     invite = MESH.invite("many", uses=9)
     first, again = MESH.joined("peer", MESH.invite("first"), FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2)
     admitted = MESH.joined("admitted", invite, again)
-    store = ledger_with(FOUNDER, first, replace(again, label="again"), admitted)
+    store = store_with(FOUNDER, first, replace(again, label="again"), admitted)
     store.take([again.record(4).raw, MESH.evict(first).raw])
     assert {admitted.key, again.key} <= set(store.members)
 
@@ -175,7 +175,7 @@ def test_an_evicted_node_cannot_return_with_a_second_certificate(evict_first: bo
     invite = MESH.invite("many", uses=9)
     shown, hidden = MESH.joined("peer", invite, FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2**53 - 1)
     smuggled = MESH.joined("smuggled", invite, hidden)
-    store = ledger_with(FOUNDER, shown)
+    store = store_with(FOUNDER, shown)
     steps = [[MESH.evict(shown).raw], [*hidden.certificates, hidden.record(9).raw], smuggled.documents()]
     for documents in steps if evict_first else steps[::-1]:
         store.take(documents)
@@ -189,7 +189,7 @@ def test_an_evicted_node_cannot_return_with_a_second_certificate(evict_first: bo
 def test_an_invite_is_void_once_a_user_was_evicted() -> None:
     invite = MESH.invite("many", uses=9)
     user = MESH.joined("user", invite, FOUNDER)
-    store = ledger_with(FOUNDER, user)
+    store = store_with(FOUNDER, user)
     assert not store.roster.removals.is_invite_void(invite.document.hash)
     store.take([MESH.evict(user).raw, user.leave(9, serial=9).raw])
     assert store.roster.removals.is_invite_void(invite.document.hash)
@@ -198,7 +198,7 @@ def test_an_invite_is_void_once_a_user_was_evicted() -> None:
 def test_all_invites_are_void_that_an_evicted_node_had_used_by_then() -> None:
     invites = [MESH.invite(name, uses=9) for name in ("shown", "kept for later", "not used")]
     shown, hidden = (MESH.joined("user", invite, FOUNDER) for invite in invites[:2])
-    store = ledger_with(FOUNDER, shown)
+    store = store_with(FOUNDER, shown)
     store.take([*hidden.certificates, MESH.evict(shown).raw])
     assert [store.roster.removals.is_invite_void(invite.document.hash) for invite in invites] == [True, True, False]
 
@@ -206,7 +206,7 @@ def test_all_invites_are_void_that_an_evicted_node_had_used_by_then() -> None:
 def test_an_invite_is_good_for_others_if_a_user_had_been_evicted_before_and_came_back_by_it() -> None:
     before, again = MESH.invite("before"), MESH.invite("again", uses=9)
     user = MESH.joined("user", before, FOUNDER)
-    store = ledger_with(FOUNDER, user)
+    store = store_with(FOUNDER, user)
     store.take([MESH.evict(user, closed=True).raw])
     store.take(MESH.joined("user", again, FOUNDER, serial=2).documents(2))
     assert user.key in store.members
@@ -219,7 +219,7 @@ def test_a_node_that_uses_the_key_of_a_history_list_is_evicted_as_older_releases
     keys = node_key(identity), SECOND.wireguard_key, x25519_public(SECOND.curve)
     certificate = new_node(MESH.admin, MESH.admin_seed, *keys, SECOND.serial, SECOND.given)
     node = replace(SECOND, identity=identity, credentials=(MESH.admin, certificate))
-    store = ledger_with(FOUNDER, node)
+    store = store_with(FOUNDER, node)
     assert node.key in store.members
     store.take([seal_history_list(MESH.id, MESH.admin, MESH.admin_seed, 1, WALL, ()).raw])
     assert isinstance(store.replica.admin_documents[node.key], HistoryList)
@@ -232,7 +232,7 @@ def test_a_confirmed_member_that_is_not_listed_outlasts_the_expiry_of_its_token_
 ) -> None:
     token = MESH.invite("ending", uses=9, deadline=WALL + 10)
     listed, confirmed, other = (MESH.joined(name, token, FOUNDER) for name in ("listed", "confirmed", "other"))
-    store = ledger_with(FOUNDER, listed, confirmed, other)
+    store = store_with(FOUNDER, listed, confirmed, other)
     at = WALL + 10 if expired else WALL + 9
     end = seal_invite_revocation(MESH.id, token.document.hash, MESH.admin, MESH.admin_seed, [listed.key], at)
     store.take(document.raw for document in (end, *MESH.confirm([confirmed])))

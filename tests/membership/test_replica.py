@@ -14,7 +14,7 @@ from smeg.documents.records import MAX_COUNTER_STEP, Record
 from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
 from smeg.membership.replica import Outcome, Replica
-from tests.helpers.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
+from tests.helpers.builders import QUICK, VERIFIER, MadeMesh, Node, NodeStore, annex_of, record_of, remove_of
 from tests.membership.replicas import fill, merged, replica_of
 from tests.membership.universe import universe
 
@@ -113,7 +113,7 @@ def in_reverse(request: pytest.FixtureRequest) -> bool:
 
 
 def present_after(statements: Sequence[Record | Remove], in_reverse: bool, *memberships: Node) -> bool:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take(raw for node in memberships for raw in node.certificates)
     fill(store.replica, reversed(statements) if in_reverse else statements)
     assert store.roster.certified(NODE.key) is not None

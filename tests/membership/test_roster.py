@@ -13,8 +13,8 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import Record
 from smeg.documents.removes import Confirmation, Leave, NodeEviction, Remove, Revocation
 from smeg.membership.roster import Roster, Verdict
-from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, Node, NodeLedger, grant
-from tests.membership.replicas import ledger_with
+from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, Node, NodeStore, grant
+from tests.membership.replicas import store_with
 from tests.membership.universe import universe
 
 MESH = MadeMesh("roster")
@@ -33,7 +33,7 @@ def deliveries() -> tuple[tuple[Record | Remove, tuple[bytes, ...]], ...]:
     return tuple(found)
 
 
-def definition(store: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
+def definition(store: NodeStore, wall: int) -> dict[NodeKey, Verdict]:
     """The verdict on every node. It follows only from the replica's statements and from how the universe was made,
     without an index or a chain of certificates."""
     stays = universe().by_credential()
@@ -94,7 +94,7 @@ def definition(store: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
     return {key: verdict(key) for key in records}
 
 
-def agrees(store: NodeLedger, wall: int = WALL) -> None:
+def agrees(store: NodeStore, wall: int = WALL) -> None:
     """Check that the roster, which is updated step by step, is what the definition says, and what a new roster makes of
     the same replica."""
     expected = definition(store, wall)
@@ -110,14 +110,14 @@ def agrees(store: NodeLedger, wall: int = WALL) -> None:
     assert set(anew.quarantined) == set(store.roster.quarantined)
 
 
-def snapshot(store: NodeLedger) -> tuple[object, ...]:
+def snapshot(store: NodeStore) -> tuple[object, ...]:
     return store.members, store.roster.quarantined, store.roster.expired
 
 
 @QUICK
 @given(ORDERS, st.integers(-20, 20))
 def test_after_every_statement_the_roster_is_what_the_definition_says(order: list[int], ahead: int) -> None:
-    store = NodeLedger(universe().mesh.id)
+    store = NodeStore(universe().mesh.id)
     for step, index in enumerate(order):
         before, version = snapshot(store), store.roster.version
         store.take(deliveries()[index][1], WALL + ahead)
@@ -129,7 +129,7 @@ def test_after_every_statement_the_roster_is_what_the_definition_says(order: lis
 @QUICK
 @given(ORDERS, st.lists(st.integers(-20, 20), min_size=1, max_size=6))
 def test_a_clock_that_goes_on_or_back_gives_the_verdicts_of_the_new_time(order: list[int], moves: list[int]) -> None:
-    store = NodeLedger(universe().mesh.id)
+    store = NodeStore(universe().mesh.id)
     chunk = len(order) // len(moves) + 1
     for at, move in enumerate(moves):
         store.roster.expire(WALL + move)
@@ -141,34 +141,34 @@ def test_a_clock_that_goes_on_or_back_gives_the_verdicts_of_the_new_time(order: 
 @QUICK
 @given(ORDERS, st.integers(-20, 20))
 def test_members_and_expired_together_are_the_same_by_all_clocks(order: list[int], ahead: int) -> None:
-    ledgers = NodeLedger(universe().mesh.id), NodeLedger(universe().mesh.id)
+    stores = NodeStore(universe().mesh.id), NodeStore(universe().mesh.id)
     for index in order:
-        for store, wall in zip(ledgers, (WALL, WALL + ahead), strict=True):
+        for store, wall in zip(stores, (WALL, WALL + ahead), strict=True):
             store.take(deliveries()[index][1], wall)
-        one, other = ({*store.members, *store.roster.expired} for store in ledgers)
+        one, other = ({*store.members, *store.roster.expired} for store in stores)
         assert one == other
 
 
 @QUICK
 @given(ORDERS.flatmap(lambda order: st.tuples(st.just(order), st.permutations(order))))
 def test_replicas_that_lost_different_messages_agree_after_they_compared(orders: tuple[list[int], list[int]]) -> None:
-    ledgers = [NodeLedger(universe().mesh.id), NodeLedger(universe().mesh.id)]
-    for store, order, lost in zip(ledgers, orders, (2, 3), strict=True):
+    stores = [NodeStore(universe().mesh.id), NodeStore(universe().mesh.id)]
+    for store, order, lost in zip(stores, orders, (2, 3), strict=True):
         for position, index in enumerate(order):
             if position % 5 != lost:
                 store.take(deliveries()[index][1])
     for _ in range(2):
-        ledgers[0].take(ledgers[1].everything())
-        ledgers[1].take(ledgers[0].everything())
-    assert ledgers[0].replica == ledgers[1].replica
-    assert ledgers[0].replica.digest.of() == ledgers[1].replica.digest.of()
-    assert ledgers[0].members == ledgers[1].members
-    assert set(ledgers[0].roster.quarantined) == set(ledgers[1].roster.quarantined)
-    agrees(ledgers[0])
+        stores[0].take(stores[1].everything())
+        stores[1].take(stores[0].everything())
+    assert stores[0].replica == stores[1].replica
+    assert stores[0].replica.digest.of() == stores[1].replica.digest.of()
+    assert stores[0].members == stores[1].members
+    assert set(stores[0].roster.quarantined) == set(stores[1].roster.quarantined)
+    agrees(stores[0])
 
 
 def test_a_member_has_the_address_that_everyone_computes() -> None:
-    store = ledger_with(FOUNDER)
+    store = store_with(FOUNDER)
     member = store.members[FOUNDER.key]
     assert member.address == overlay_address(MESH.id, x25519_public(FOUNDER.wireguard), 0)
 
@@ -176,7 +176,7 @@ def test_a_member_has_the_address_that_everyone_computes() -> None:
 def test_an_overdrawn_invite_quarantines_all_its_users_and_one_eviction_frees_the_rest() -> None:
     invite = MESH.invite("two", uses=2)
     users = [MESH.joined(f"user {index}", invite, by) for index, by in enumerate((FOUNDER, SECOND, FOUNDER))]
-    sides = [ledger_with(FOUNDER, SECOND, *users), ledger_with(FOUNDER, SECOND, *users[::-1])]
+    sides = [store_with(FOUNDER, SECOND, *users), store_with(FOUNDER, SECOND, *users[::-1])]
     for store in sides:
         assert set(store.roster.quarantined) == {user.key for user in users}
         assert set(store.members) == {FOUNDER.key, SECOND.key}
@@ -189,7 +189,7 @@ def test_a_node_that_is_cut_off_and_comes_back_is_not_computed_again() -> None:
     """In a large mesh, an overdrawn invitation may change the state of thousands of members at once."""
     invite = MESH.invite("one", uses=1)
     first, second = (MESH.joined(name, invite, FOUNDER) for name in ("first", "second"))
-    store = ledger_with(FOUNDER, first)
+    store = store_with(FOUNDER, first)
     known = store.members[first.key]
     store.take(second.documents())
     assert store.roster.quarantined[first.key] is known
@@ -202,7 +202,7 @@ def test_a_renewed_member_stays_when_its_invitation_is_overdrawn() -> None:
     old, early, late = (MESH.joined(name, invite, by) for name, by in (("o", FOUNDER), ("e", FOUNDER), ("l", SECOND)))
     confirmed = MESH.renewed(old), MESH.renewed(early)
     for nodes in permutations((*confirmed, late)):
-        store = ledger_with(FOUNDER, SECOND, *nodes)
+        store = store_with(FOUNDER, SECOND, *nodes)
         assert set(store.members) == {FOUNDER.key, SECOND.key, old.key, early.key}
         assert set(store.roster.quarantined) == {late.key}
     # An evict ends all certificates of the same stay, and releases nobody from quarantine.
@@ -215,7 +215,7 @@ def test_a_renewed_member_stays_when_its_invitation_is_overdrawn() -> None:
 def test_a_leave_gives_no_use_back() -> None:
     invite = MESH.invite("one")
     users = [MESH.joined(f"user {index}", invite, FOUNDER) for index in range(2)]
-    store = ledger_with(FOUNDER, *users)
+    store = store_with(FOUNDER, *users)
     store.take([users[0].leave(5).raw])
     assert store.roster.verdict(users[1].key, WALL) is Verdict.QUARANTINED
 
@@ -223,7 +223,7 @@ def test_a_leave_gives_no_use_back() -> None:
 def test_an_evicted_user_cannot_overdraw_again_by_leaving_under_a_later_serial() -> None:
     invite = MESH.invite("one")
     users = [MESH.joined(f"user {index}", invite, FOUNDER) for index in range(2)]
-    store = ledger_with(FOUNDER, *users)
+    store = store_with(FOUNDER, *users)
     store.take([MESH.evict(users[0]).raw])
     store.take([users[0].leave(9, serial=users[0].serial + 1).raw])
     assert store.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
@@ -235,20 +235,20 @@ def test_a_key_belongs_to_the_node_with_a_proof_whatever_came_first() -> None:
     victim, old = MESH.joined("victim", invite, FOUNDER), MESH.joined("old", invite, FOUNDER, proven=False)
     double, twin = (MESH.joined(f"double of {other.label}", invite, SECOND, stolen=other) for other in (victim, old))
     for nodes in ((victim, double), (double, victim)):
-        store = ledger_with(FOUNDER, SECOND, *nodes)
+        store = store_with(FOUNDER, SECOND, *nodes)
         assert set(store.members) == {FOUNDER.key, SECOND.key, victim.key}
         assert store.roster.verdict(double.key, WALL) is Verdict.KEY_CONFLICT
         store.take([victim.leave(5).raw])
         assert double.key in store.members, "nobody else claims the keys any more"
     # Without any proof, as in release 1, both nodes stay, and the lower key gets the address.
-    assert {old.key, twin.key} <= set(ledger_with(FOUNDER, SECOND, twin, old).members)
+    assert {old.key, twin.key} <= set(store_with(FOUNDER, SECOND, twin, old).members)
 
 
 def test_one_members_update_checks_only_that_member() -> None:
     """In a mesh of thousands, all members may have joined with one invitation. An update has to cost the same there."""
     invite = MESH.invite("crowd", uses=60)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER) for index in range(60)]
-    store = ledger_with(FOUNDER, *crowd)
+    store = store_with(FOUNDER, *crowd)
     assert len(store.members) == 61
     checked: list[NodeKey] = []
     original = store.roster.verdict
@@ -268,7 +268,7 @@ def test_one_members_update_checks_only_that_member() -> None:
 
 def test_a_member_expires_at_its_time_and_not_before() -> None:
     node = MESH.founder("short", given=grant(expires=WALL + 100))
-    store = ledger_with(FOUNDER, node)
+    store = store_with(FOUNDER, node)
     for seconds, is_member in ((99, True), (100, False), (50, True), (100, False)):
         store.roster.expire(WALL + seconds)
         assert set(store.members) == ({FOUNDER.key, node.key} if is_member else {FOUNDER.key})
@@ -279,7 +279,7 @@ def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobo
     short = MESH.joined("short", MESH.invite("short"), FOUNDER, given=grant(expires=WALL + DAY))
     for at, admitted in ((WALL + DAY - 1, True), (WALL + DAY, False)):
         late = MESH.joined(f"late {at}", invite, short, at=at)
-        made = NodeLedger(MESH.id)
+        made = NodeStore(MESH.id)
         made.take(FOUNDER.documents())
         made.take(late.documents())
         assert (late.key in made.replica.records) == admitted

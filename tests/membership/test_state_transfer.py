@@ -21,16 +21,16 @@ from smeg.membership.state_transfer import (
 )
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
-from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
+from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeStore
 
 MESH = MadeMesh("first state")
 PEER, NEWCOMER = MESH.founder("peer"), MESH.founder("newcomer")
 
 
 @cache
-def past() -> NodeLedger:
+def past() -> NodeStore:
     """A mesh with members, and with nodes that have left, were evicted, are orphaned, or are in quarantine."""
-    store, wide, narrow = NodeLedger(MESH.id), MESH.invite("wide", uses=500), MESH.invite("narrow", uses=45)
+    store, wide, narrow = NodeStore(MESH.id), MESH.invite("wide", uses=500), MESH.invite("narrow", uses=45)
 
     def joined(name: str, count: int, invite: Invite = wide, by: Node = PEER) -> list[Node]:
         nodes = [MESH.joined(f"{name} {number}", invite, by, proven=False) for number in range(count)]
@@ -129,13 +129,13 @@ def test_the_state_from_release_3_counts_when_its_removals_are_over() -> None:
 
 def test_a_newcomer_of_release_3_gets_the_payloads_that_it_knows_and_no_record_before_its_removal() -> None:
     member = past().members[NEWCOMER.key]
-    old = NodeLedger(MESH.id)
+    old = NodeStore(MESH.id)
     old.take([*NEWCOMER.certificates, NEWCOMER.record(1, OwnRecord("old", protocol=6)).raw])
     for payloads in (
         StateTransfer(PEER.key, past().store).payloads_for(old.members[member.key]),
         past().store.repair.documents(past().replica),
     ):
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         for kind, items in map(unpack, payloads):
             assert kind in (PayloadKind.FULL_STATE, PayloadKind.DOCUMENTS)
             store.take(items)

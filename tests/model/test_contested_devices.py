@@ -15,7 +15,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device, bodies
 from smeg.model.devices.handshake_reports import MAX_EPOCH, HandshakeReport
 from smeg.model.devices.proofs import create_proof, device_key, is_proven
-from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger
+from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeStore
 from tests.helpers.mesh_facts import facts_of
 
 MESH = MadeMesh("contested devices")
@@ -35,7 +35,7 @@ def turn(number: int) -> dict[str, bytes]:
 
 
 def serving(*published: tuple[Node, Mapping[str, bytes]]) -> list[Node]:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for peer in PEERS:
         store.take(peer.documents())
     for peer, annexes in published:

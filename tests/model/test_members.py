@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.membership.members import Members, Ranks
 from smeg.replacing import replace
-from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import QUICK, MadeMesh, NodeStore, grant
 
 KEYS = st.sets(st.integers(0, 60).map(lambda number: NodeKey(bytes([number]) * 32)), max_size=30)
 
@@ -45,7 +45,7 @@ def test_a_list_that_was_changed_step_by_step_is_the_list_of_the_same_keys(
 @cache
 def everybody() -> tuple[Member, ...]:
     """Four members that may be peers, and one whose certificate says that it is a client."""
-    mesh, store = MadeMesh("roles"), NodeLedger(MadeMesh("roles").id)
+    mesh, store = MadeMesh("roles"), NodeStore(MadeMesh("roles").id)
     for number in range(5):
         store.take(mesh.founder(f"n{number}", given=grant(Role.CLIENT if number == 4 else Role.PEER)).documents())
     return tuple(sorted(store.members.values(), key=lambda member: member.certified.role))

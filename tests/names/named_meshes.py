@@ -14,7 +14,7 @@ from smeg.documents.records import Member, OwnRecord
 from smeg.model.membership.members import Members
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import Name
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 from tests.helpers.mesh_facts import facts_changed
 
 SERVER = IPv6Address("::1")
@@ -26,7 +26,7 @@ def member(mesh: str, number: int, name: str, profile: NodeProfile = EMPTY_PROFI
     """The same number in one mesh is always the same node, whatever its name is."""
     made = MadeMesh(mesh)
     node = made.founder(f"node {number}")
-    store = NodeLedger(made.id)
+    store = NodeStore(made.id)
     store.take([*node.certificates, node.record(1, OwnRecord(name, profile=profile)).raw])
     return store.members[node.key]
 

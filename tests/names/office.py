@@ -19,7 +19,7 @@ from smeg.model.settings.dns_records import DnsRecord, SubnetHost
 from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
-from tests.helpers.builders import WALL, NodeLedger, annex_of, grant, remove_of
+from tests.helpers.builders import WALL, NodeStore, annex_of, grant, remove_of
 from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, member
 
@@ -32,7 +32,7 @@ GATE = HOME.founder("gate", given=grant(prefixes=("::/0",)))
 
 @cache
 def _members() -> Members:
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     record = GATE.record(1, OwnRecord("gate", gossip=(Endpoint("vpn.example.org", 51800),)))
     store.take([*GATE.certificates, record.raw])
     return Members.of({WEB.key: WEB, GATE.key: store.members[GATE.key]})

@@ -13,7 +13,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device, bodies
 from smeg.model.devices.numbers import assignable_numbers
 from smeg.names.zone import Target
-from tests.helpers.builders import NodeLedger
+from tests.helpers.builders import NodeStore
 from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, labels, zone_of
 
@@ -25,7 +25,7 @@ PHONE = Device("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32, ipv4=str(ADDR
 
 @pytest.mark.parametrize("annexes", list(permutations(bodies([PHONE]).items())), ids=["details first", "list first"])
 def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes], ...]) -> None:
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
     zone = zone_of(store.members)
     for label, body in annexes:
@@ -42,7 +42,7 @@ def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes
 
 
 def test_the_reverse_zone_of_the_network_is_served_only_while_the_host_routes_the_network_into_the_mesh() -> None:
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
     zone, unused = zone_of(store.members), labels(NETWORK[8].reverse_pointer)
     version, apex = zone.version, unused[2:]

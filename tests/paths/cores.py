@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.paths.agreements.core import Paths
-from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
 
 MESH = MadeMesh("home")
 NODES = sorted((MESH.founder(f"node-{number}") for number in range(6)), key=lambda node: node.key)
@@ -21,8 +21,8 @@ DELAY = 0.02
 """Seconds that a message takes."""
 
 
-def ledger_of(nodes: Iterable[Node]) -> NodeLedger:
-    store = NodeLedger(MESH.id)
+def store_of(nodes: Iterable[Node]) -> NodeStore:
+    store = NodeStore(MESH.id)
     for node in nodes:
         store.take(node.documents())
     return store
@@ -31,7 +31,7 @@ def ledger_of(nodes: Iterable[Node]) -> NodeLedger:
 class Cores:
     """A subclass emulates the WireGuard device actors."""
 
-    def __init__(self, nodes: Iterable[Node], store: NodeLedger, seed: int) -> None:
+    def __init__(self, nodes: Iterable[Node], store: NodeStore, seed: int) -> None:
         self.nodes = {node.key: node for node in nodes}
         self.now = 0.0
         self._order = count(1)

@@ -13,7 +13,7 @@ from smeg.documents.keys import Secret
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.agreements.core import Paths
 from smeg.paths.agreements.ml_kem import INSTALLED
-from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger, grant
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore, grant
 
 MESH = MadeMesh("home")
 PEERS = sorted((MESH.founder(f"peer-{number}") for number in range(2)), key=lambda node: node.key)
@@ -135,7 +135,7 @@ class Couple:
         self._tried_at = -REJECT
         self._agenda: list[tuple[float, int, Callable[[], None]]] = []
         one, two = (CLIENT, PEERS[0]) if client else PEERS
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         for node in (one, two):
             store.take(node.documents())
         self.members = store.members

@@ -14,7 +14,7 @@ from smeg.documents.records import Member, OwnRecord
 from smeg.model.membership.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.helpers.builders import MadeMesh, NodeLedger, grant, older
+from tests.helpers.builders import MadeMesh, NodeStore, grant, older
 
 MESH = MadeMesh("carriers")
 PEERS = 6
@@ -30,7 +30,7 @@ def everybody() -> Members:
     clients = [
         MESH.joined(f"client {number}", invite, founders[0], given=grant(Role.CLIENT)) for number in range(CLIENTS)
     ]
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for number, node in enumerate((*founders, *clients)):
         places = (Endpoint("192.0.2.1", 51820 + number),) if node in founders else ()
         store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])

@@ -17,11 +17,11 @@ from smeg.errors import RemoteError
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.agreements.detours import HIGHER_KEY_DELAY
 from smeg.paths.agreements.path_messages import Kind, PathMessage, forward, read, write
-from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
+from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, store_of
 
 Pair = frozenset[NodeKey]
 PAIRS = [frozenset(pair) for pair in combinations(KEYS, 2)]
-LEDGER = ledger_of(NODES)
+STORE = store_of(NODES)
 
 
 class Peers(Cores):
@@ -30,7 +30,7 @@ class Peers(Cores):
     def __init__(self, seed: int = 0) -> None:
         self.blocked: set[Pair] = set()
         self.relaying: set[NodeKey] = set()
-        super().__init__(NODES, LEDGER, seed)
+        super().__init__(NODES, STORE, seed)
 
     def block(self, *pairs: Pair) -> None:
         """Lose WireGuard's packets between these pairs, and between no others."""

@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.agreements.direct_paths import IDLE_TIMEOUT
-from tests.helpers.builders import NodeLedger, grant
+from tests.helpers.builders import NodeStore, grant
 from tests.paths import cores
 from tests.paths.cores import MESH, Cores
 
@@ -33,7 +33,7 @@ class Mesh(Cores):
     def __init__(self, passable: bool = True, neighbours: bool = False) -> None:
         """`neighbours`: the clients are in one network, where they can connect to each other."""
         self.passable = passable
-        self._ledger = NodeLedger(MESH.id)
+        self._ledger = NodeStore(MESH.id)
         for node in NODES.values():
             gossip = (Endpoint(INSIDE.host, 51800),) if neighbours and node in CLIENTS else ()
             self._ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, gossip)).raw])
@@ -156,7 +156,7 @@ def test_a_node_that_removes_its_interface_ends_its_direct_paths(ended: int) -> 
 
 @pytest.mark.parametrize("key", [ONE, TWO])
 def test_a_node_that_leaves_at_any_step_of_an_agreement_ends_without_a_message(key: NodeKey) -> None:
-    others = cores.ledger_of(node for node in NODES.values() if node.key != key).members
+    others = cores.store_of(node for node in NODES.values() if node.key != key).members
     for step in range(25):
         mesh = Mesh()
         mesh.send(ONE, m.TunnelsUsed(MESH.id, frozenset({TWO}), (INSIDE,)))
@@ -202,7 +202,7 @@ PUBLIC_IPV6 = Endpoint("2001:db8::7", 51820)
 def test_a_client_beside_the_only_server_sends_no_probes_from_the_port_that_their_router_forwards(
     published: list[tuple[Endpoint, ...]], reached_at: list[Endpoint], is_probed: bool
 ) -> None:
-    peers, store = PEERS[: len(published)], NodeLedger(MESH.id)
+    peers, store = PEERS[: len(published)], NodeStore(MESH.id)
     for node, endpoints in [*zip(peers, published, strict=True), *((client, ()) for client in CLIENTS)]:
         store.take([*node.certificates, node.record(1, OwnRecord(node.label, wireguard=endpoints)).raw])
     mesh = Cores([*peers, *CLIENTS], store, seed=1)

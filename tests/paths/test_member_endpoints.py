@@ -17,7 +17,7 @@ from smeg.model.tunnels.interface import InterfaceState, PeerStats, WgPeer
 from smeg.paths.member_endpoints import MAX_REMEMBERED, MemberEndpoints
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
 HERE, THERE, NAMED = Endpoint("192.0.2.1", 1), Endpoint("2001:db8::1", 1), Endpoint("gate.example", 1)
@@ -48,7 +48,7 @@ class Underlay:
 
 @cache
 def somebody() -> Member:
-    node, store = HOME.founder("own"), NodeLedger(HOME.id)
+    node, store = HOME.founder("own"), NodeStore(HOME.id)
     store.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
     return store.members[node.key]
 

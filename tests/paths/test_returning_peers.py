@@ -8,7 +8,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE
-from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
+from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
 
 OWN, REBOOTING = KEYS[:2]
 
@@ -20,7 +20,7 @@ def report_down(cores: Cores, *down: NodeKey) -> None:
 def after_a_reboot(peers: int) -> Cores:
     """The daemon has been back for almost the time that it has for a handshake. With no third peer to test UDP with,
     UDP counts as blocked."""
-    cores = Cores(NODES[:peers], ledger_of(NODES[:peers]), 1)
+    cores = Cores(NODES[:peers], store_of(NODES[:peers]), 1)
     report_down(cores, REBOOTING)
     cores.send(OWN, m.TunnelsPolled(MESH.id, {REBOOTING: m.Silence(0.0, ())}, udp_blocked=peers == 2))
     cores.run(20)
@@ -52,7 +52,7 @@ def test_a_tunnel_that_stays_silent_takes_a_detour() -> None:
 
 def test_a_peer_gives_up_its_choice_of_tcp_when_it_learns_that_the_other_end_cannot_be_dialled() -> None:
     """Its tests of UDP would never arrive there, so the tunnel would stay on TCP."""
-    cores, store = after_a_reboot(2), ledger_of(NODES[:2])
+    cores, store = after_a_reboot(2), store_of(NODES[:2])
     cores.run(1)
     cores.send(OWN, m.TunnelsPolled(MESH.id, {}))
     assert cores.reports[OWN].by_tcp == {REBOOTING}

@@ -9,19 +9,19 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.paths.agreements.silent_clients import RESTART_INTERVAL
 from smeg.paths.relays import Relays
-from tests.helpers.builders import NodeLedger, grant
-from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
+from tests.helpers.builders import NodeStore, grant
+from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
 
 CLIENT = MESH.founder("client", given=grant(Role.CLIENT))
-LEDGER = ledger_of([*NODES, CLIENT])
-RELAYS = Relays(LEDGER.members, frozenset()).of(LEDGER.members[CLIENT.key])
+STORE = store_of([*NODES, CLIENT])
+RELAYS = Relays(STORE.members, frozenset()).of(STORE.members[CLIENT.key])
 OTHERS = [key for key in KEYS if key not in RELAYS.all()]
 RELAYED_IS_SILENT = m.TunnelsPolled(MESH.id, {}, silent_through_relay=frozenset({CLIENT.key}))
 DIRECT_IS_SILENT = m.TunnelsPolled(MESH.id, {CLIENT.key: m.Silence(0.0, ())})
 
 
 class Mesh(Cores):
-    def __init__(self, store: NodeLedger = LEDGER, listener: NodeKey = CLIENT.key) -> None:
+    def __init__(self, store: NodeStore = STORE, listener: NodeKey = CLIENT.key) -> None:
         self._listener = listener
         self._restarted: list[bytes] = []
         super().__init__([*NODES, CLIENT], store, seed=0)
@@ -71,6 +71,6 @@ def test_a_peer_that_cannot_be_dialled_restarts_the_tunnel_that_another_peer_fin
     gate, other = NODES[0], KEYS[1]
     is_silent = m.TunnelsPolled(MESH.id, {gate.key: m.Silence(0.0, ())})
     assert Mesh(listener=gate.key).restarts_after(other, is_silent) == set()
-    store = ledger_of([*NODES, CLIENT])
+    store = store_of([*NODES, CLIENT])
     store.take([gate.record(2, OwnRecord(gate.label, diallable=False)).raw])
     assert Mesh(store, gate.key).restarts_after(other, is_silent) == {other}

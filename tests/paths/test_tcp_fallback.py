@@ -20,7 +20,7 @@ from smeg.model.tunnels.path_state import LOCALHOST, Agreement
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE
 from smeg.paths.evidence.path_mtu import SMALL_PROBE
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
-from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
+from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, store_of
 
 POLL_INTERVAL = 1.0
 PORT = 1
@@ -38,7 +38,7 @@ class Mesh(Cores):
         self._served: dict[tuple[NodeKey, NodeKey], float] = {}
         """Pairs of members: the first one has a socket for the second one until this time."""
         self._silent_since: dict[tuple[NodeKey, NodeKey], float] = {}
-        super().__init__(NODES[:nodes], ledger_of(NODES[:nodes]), seed)
+        super().__init__(NODES[:nodes], store_of(NODES[:nodes]), seed)
 
     def by_tcp(self, one: NodeKey, other: NodeKey) -> bool:
         return other in self.reports[one].by_tcp or one in self.reports[other].by_tcp
@@ -161,7 +161,7 @@ def test_a_node_that_loses_udp_again_is_reached_despite_old_sockets(nodes: int, 
 def test_an_end_that_has_just_agreed_to_tcp_does_not_ask_for_it_itself(keys: list[NodeKey]) -> None:
     """Both ends find within milliseconds that only small packets pass. A second request would end the first tunnel."""
     first, second = keys
-    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    mesh = Cores(NODES[:2], store_of(NODES[:2]), seed=0)
     for own, other in ((first, second), (second, first)):
         mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL_PROBE)}))
         mesh.run(3 * DELAY)
@@ -170,7 +170,7 @@ def test_an_end_that_has_just_agreed_to_tcp_does_not_ask_for_it_itself(keys: lis
 
 def test_the_end_that_has_agreed_serves_tcp_until_its_socket_is_closed() -> None:
     nas, server = KEYS[:2]
-    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    mesh = Cores(NODES[:2], store_of(NODES[:2]), seed=0)
     mesh.send(nas, m.PathsMeasured(MESH.id, {server: Quality(0.001, 0.0, SMALL_PROBE)}))
     mesh.run(3 * DELAY)
     mesh.send(server, m.TcpTunnels(MESH.id, {}, {nas: PORT}))
@@ -182,14 +182,14 @@ def test_the_end_that_has_agreed_serves_tcp_until_its_socket_is_closed() -> None
 
 def members_with(record: OwnRecord) -> m.MembersChanged:
     """Two members, of which the second has published this record."""
-    store = ledger_of(NODES[:2])
+    store = store_of(NODES[:2])
     store.take([NODES[1].record(100, record).raw])
     return m.MembersChanged(MESH.id, store.members)
 
 
 def test_tcp_is_begun_by_the_end_that_can_find_out_when_large_packets_get_through_again() -> None:
     server, nas = KEYS[:2]
-    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    mesh = Cores(NODES[:2], store_of(NODES[:2]), seed=0)
     mesh.send_all(members_with(OwnRecord("nas", diallable=False)))
     for own, other in ((server, nas), (nas, server)):
         mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL_PROBE)}))
@@ -211,7 +211,7 @@ def test_at_a_new_address_udp_gets_a_moment_and_then_tcp_is_asked_for_whatever_f
     news: list[object],
 ) -> None:
     own, other = KEYS[:2]
-    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    mesh = Cores(NODES[:2], store_of(NODES[:2]), seed=0)
     mesh.dead = frozenset({other})
     mesh.send(own, m.TunnelsPolled(MESH.id, {other: m.Silence(0.0, ())}, udp_blocked=True))
     mesh.run(400.0)

@@ -26,7 +26,7 @@ from smeg.replacing import replace
 from smeg.routing.advertisement_labels import annex_bodies
 from smeg.routing.core import STARTUP_GRACE, RoutingTable
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
-from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore, grant, secret
 from tests.helpers.mesh_facts import facts_changed
 
 Credentials = dict[tuple[str, NodeKey], tuple[bytes, ...]]
@@ -94,7 +94,7 @@ class Meshes:
         return made
 
     def members(self, mesh: str) -> Members:
-        store = NodeLedger(mesh)
+        store = NodeStore(mesh)
         for daemon in self.daemons.values():
             if mesh in daemon.credentials:
                 store.take(daemon.credentials[mesh].documents())

@@ -19,7 +19,7 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.paths.view import View
-from tests.helpers.builders import QUICK, MadeMesh, Node, NodeLedger, grant
+from tests.helpers.builders import QUICK, MadeMesh, Node, NodeStore, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes
 
 LAN = IPv6Network("2001:db8:1::/48")
@@ -104,7 +104,7 @@ def test_a_route_that_becomes_longer_is_taken_without_being_withdrawn_first() ->
 
 
 def members(*nodes: Node) -> Members:
-    store = NodeLedger(HOME.id)
+    store = NodeStore(HOME.id)
     for node in nodes:
         endpoint = (Endpoint(f"{node.label}.invalid" if "nowhere" in node.label else "192.0.2.9", 51820),)
         store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), endpoint)).raw])

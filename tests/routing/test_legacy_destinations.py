@@ -7,14 +7,14 @@ from ipaddress import IPv4Network
 from smeg.documents.records import Route
 from smeg.model.addressing.ipv4 import read
 from smeg.routing.legacy_destinations import LegacyDestinations
-from tests.helpers.builders import MadeMesh, NodeLedger, older
+from tests.helpers.builders import MadeMesh, NodeStore, older
 
 MESH = MadeMesh("older destinations")
 OLD, NEW = MESH.founder("old"), MESH.founder("new")
 
 
 def test_the_address_and_the_networks_of_an_older_member_count_until_it_is_upgraded() -> None:
-    store, found = NodeLedger(MESH.id), LegacyDestinations()
+    store, found = NodeStore(MESH.id), LegacyDestinations()
     store.take([*OLD.documents(), *NEW.documents()])
     addresses = {OLD.key: read("10.7.0.1"), NEW.key: read("10.7.0.2")}
     routes = Route(read("192.168.0.0/22"), OLD.key), Route(read("192.168.1.0/24"), NEW.key)

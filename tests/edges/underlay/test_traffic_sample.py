@@ -15,7 +15,7 @@ from smeg import messages as m
 from smeg.edges.gossip.dial_back import start_attempt
 from smeg.edges.underlay.pings import echoes
 from smeg.edges.underlay.traffic_sample import TrafficSample
-from tests.helpers.builders import MadeMesh, NodeLedger, secret
+from tests.helpers.builders import MadeMesh, NodeStore, secret
 from tests.helpers.nodes import GENEROUS, make_world, wait_for
 
 pytestmark = pytest.mark.slow
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 def dial_back() -> None:
     mesh = MadeMesh("home")
-    node, store = mesh.founder("tested"), NodeLedger(mesh.id)
+    node, store = mesh.founder("tested"), NodeStore(mesh.id)
     store.take([*node.certificates, node.record(1).raw])
     request = m.DialBack(mesh.id, store.members[node.key], 1, "127.0.0.1", secret("dial-back"), pinged="::1")
     with closing(start_attempt(secret("own"), request, lambda endpoints, now: (), 0.0)) as attempt:

@@ -18,7 +18,7 @@ from smeg.local.admin.granting import changed_grant
 from smeg.local.context import MeshContext
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeStore
 from tests.local.worlds import context_of, only_via, quick_mesh, refusal, started_world
 
 PREFIXES = st.builds(
@@ -103,7 +103,7 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     mesh = MadeMesh("granting")
     admin = mesh.founder("admin")
     peer = mesh.joined("peer", mesh.invite("peer"), admin)
-    store = NodeLedger(mesh.id)
+    store = NodeStore(mesh.id)
     store.take([*admin.documents(), *peer.documents()])
 
     def started() -> tuple[MeshContext, CertificateRenewer]:

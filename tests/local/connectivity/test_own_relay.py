@@ -12,7 +12,7 @@ from smeg.local.connectivity.own_relay import OwnRelay
 from smeg.local.record import OwnRecordWriter
 from smeg.paths.relays import RETURN_AFTER
 from smeg.schedule import Schedule
-from tests.helpers.builders import MadeMesh, Node, NodeLedger, grant, older, record_of
+from tests.helpers.builders import MadeMesh, Node, NodeStore, grant, older, record_of
 from tests.paths.agreements import agreed
 
 MESH = MadeMesh("own relay")
@@ -26,7 +26,7 @@ class Own:
     """A node's own record, and the `OwnRelay` that keeps it up to date."""
 
     def __init__(self, node: Node, on_disk: OwnRecord | None = None) -> None:
-        store = NodeLedger(MESH.id)
+        store = NodeStore(MESH.id)
         for each in (*PEERS, CLIENT, NEIGHBOUR):
             store.take(each.documents())
         self.members = store.members

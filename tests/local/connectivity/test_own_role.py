@@ -13,13 +13,13 @@ from smeg.local.record import OwnRecordWriter
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
-from tests.helpers.builders import MadeMesh, NodeLedger, record_of
+from tests.helpers.builders import MadeMesh, NodeStore, record_of
 from tests.local.worlds import context_of
 
 MESH = MadeMesh("own role")
 NODE = MESH.founder("own")
-LEDGER = NodeLedger(MESH.id)
-LEDGER.take(NODE.documents())
+STORE = NodeStore(MESH.id)
+STORE.take(NODE.documents())
 HERE = Endpoint("10.0.0.5", 51800)
 AUTO = MeshSettings("own", RoleSetting.AUTO, (HERE,), keepalive=25)
 PHONE = Device("phone", bytes(range(32)), 2**40)
@@ -33,7 +33,7 @@ class Resumed:
         self.role = OwnRole(context, settings)
         self.role.update(m.InterfaceReady(MESH.id, "smeg0", "kernel", 51820), 0.0)
         self.role.resume(record)
-        self._writer = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), LEDGER.members[NODE.key].certified)
+        self._writer = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), STORE.members[NODE.key].certified)
         self._writer.resume(record)
         context.publisher.begin(self._writer, (), 0.0)
 

@@ -22,7 +22,7 @@ from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import PayloadKind, pack, unpack
-from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import QUICK, MadeMesh, NodeStore, grant
 
 HOUR = 3600.0
 MESH = MadeMesh("reached")
@@ -59,7 +59,7 @@ def test_the_role_changes_seldom_and_converges_for_any_outcomes(rounds: list[Out
 
 
 def members(*nodes: object) -> m.MembersChanged:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for node in NODES:
         if node in nodes:
             store.take(node.documents())
@@ -262,7 +262,7 @@ def test_a_node_that_knows_only_neighbours_soon_asks_a_newcomer_from_outside(nei
 def test_a_fleet_behind_one_nat_asks_the_only_peer_outside_at_once(server: str) -> None:
     fleet = [NODES[0], *(MESH.founder(f"fleet {number}") for number in range(30))]
     hosts = {NODES[1]: server, **{node: f"192.168.7.{number}" for number, node in enumerate(fleet, 2)}}
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for node, host in hosts.items():
         record = OwnRecord("node", (Endpoint(host, 51800),), (Endpoint(host, 51820),))
         store.take([*node.certificates, node.record(1, record).raw])
@@ -286,7 +286,7 @@ def test_a_fleet_behind_one_nat_asks_the_only_peer_outside_at_once(server: str) 
 def test_a_node_beside_a_server_that_is_open_to_the_internet_is_a_client_unless_it_is_open_too(
     laptop: str, server: str, outcome: Outcome
 ) -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for node, hosts in zip(NODES, (laptop, server, "192.168.1.31"), strict=False):
         endpoints = tuple(Endpoint(host, 51800) for host in hosts.split())
         store.take([*node.certificates, node.record(1, OwnRecord("node", endpoints, endpoints)).raw])
@@ -396,7 +396,7 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
     asked = m.Received(MESH.id, question.channel, NODES[0].key, b"", question.payload, "198.51.100.9")
     attempts = [attempt for _ in range(20) for attempt in backs.start_test(asked, wire.members, 1.0)]
     assert len(attempts) == BURST
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
     (attempt,) = backs.start_test(asked, store.members, 1000.0)
     assert isinstance(attempt, m.DialBack)
@@ -447,7 +447,7 @@ def test_a_user_gets_the_result_of_each_tester() -> None:
 
 def test_a_user_gets_an_answer_although_the_endpoints_change_while_clients_are_asked() -> None:
     client = MESH.joined("client", MESH.invite("client"), NODES[0], given=grant(Role.CLIENT))
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take([*NODES[0].documents(), *client.documents()])
     wire = Wire(lambda _: None)
     wire.know(m.MembersChanged(MESH.id, store.members))
@@ -460,7 +460,7 @@ def test_a_user_gets_an_answer_although_the_endpoints_change_while_clients_are_a
 def test_a_laptop_that_comes_home_while_the_line_is_down_stays_a_client() -> None:
     """Otherwise the server would later look for the laptop at a private address, and then choose TCP."""
     laptop, neighbour, server = NODES[:3]
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for node, host in {laptop: "192.168.1.30", neighbour: "192.168.1.10", server: "203.0.113.7"}.items():
         record = OwnRecord("node", (Endpoint(host, 51800),), (Endpoint(host, 51820),), diallable=node is not neighbour)
         store.take([*node.certificates, node.record(1, record).raw])

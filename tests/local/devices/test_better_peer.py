@@ -9,7 +9,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.devices.better_peer import better_peer
 from smeg.local.directory import MemberDirectory
-from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
 NODES = {name: HOME.founder(name, serial) for serial, name in enumerate(("nas", "cloud", "laptop"), 1)}
@@ -29,7 +29,7 @@ HOSTS = {"nas": "192.168.1.2", "cloud": "198.51.100.1"}
     ],
 )
 def test_the_peer_is_online_and_easier_to_reach_than_this_node(host, client, offline, named) -> None:
-    store, own = NodeLedger(HOME.id), NODES["laptop"].key
+    store, own = NodeStore(HOME.id), NODES["laptop"].key
     for name, node in NODES.items():
         endpoints = (Endpoint(HOSTS.get(name, host), 51820),)
         record = OwnRecord(name, endpoints, endpoints, client=client if name == "laptop" else "")

@@ -12,7 +12,7 @@ from smeg.model.devices import evictions
 from smeg.model.devices.device_list import LABEL, MAX_DEVICES_PER_PEER, Device, body, read_body
 from smeg.model.devices.evictions import MAX_EVICTED
 from tests.daemons.simulated import core
-from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeStore
 from tests.helpers.mesh_facts import facts_of
 from tests.local.worlds import formed_mesh
 
@@ -23,7 +23,7 @@ EVICTED = [Device(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range(1, MA
 
 
 def evict_phone(before: list[Device], vouched: list[Device]) -> frozenset[bytes]:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     for peer, clients in zip(PEERS, (vouched[::2], vouched[1::2]), strict=True):
         store.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
     keys = frozenset(client.wireguard for client in before)

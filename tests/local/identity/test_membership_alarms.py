@@ -7,7 +7,7 @@ from smeg.documents.records import OwnRecord
 from smeg.local.identity.membership_alarms import MembershipAlarms, expiry_warning
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
-from tests.helpers.builders import DAY, WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import DAY, WALL, MadeMesh, NodeStore
 from tests.local.worlds import context_of
 
 
@@ -30,7 +30,7 @@ def test_only_a_time_limited_member_is_warned_that_its_membership_ends() -> None
 
 def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
     mesh = MadeMesh("alarms")
-    node, store = mesh.founder(), NodeLedger(mesh.id)
+    node, store = mesh.founder(), NodeStore(mesh.id)
     store.take(node.documents())
     context, certified = context_of(mesh, node), store.members[node.key].certified
     context.publisher.begin(OwnRecordWriter(mesh.id, node.identity, OwnRecord("own"), certified), (), 0.0)

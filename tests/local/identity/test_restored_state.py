@@ -23,7 +23,7 @@ from smeg.model.devices.device_list import Device, body
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
-from tests.helpers.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
+from tests.helpers.builders import QUICK, VERIFIER, WALL, NodeStore, secret
 from tests.helpers.mesh_facts import facts_changed
 
 MESH = "home"
@@ -43,7 +43,7 @@ def record(counter: int, profile: NodeProfile) -> bytes:
 
 def known_to_others(*records: bytes, **bodies: bytes) -> m.FactsChanged:
     """`bodies` are those of this node's annexes, by label."""
-    store = NodeLedger(STORED.id)
+    store = NodeStore(STORED.id)
     store.take([*STORED.admission, *records])
     by_label = {
         label: read_annex(seal_annex(STORED.id, NODE, label, 900 + at, body, IDENTITY))

@@ -11,13 +11,13 @@ from smeg.documents.records import OwnRecord
 from smeg.local.publisher import ALARM_DURATION, LONGEST_PAUSE, STARTUP_GRACE, ConflictBackoff
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
-from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeStore
 
 MESH = MadeMesh("twice")
 NODE = MESH.founder()
-LEDGER = NodeLedger(MESH.id)
-LEDGER.take(NODE.documents())
-CERTIFIED = LEDGER.members[NODE.key].certified
+STORE = NodeStore(MESH.id)
+STORE.take(NODE.documents())
+CERTIFIED = STORE.members[NODE.key].certified
 
 
 def codes(second: ConflictBackoff, now: float) -> list[str]:
@@ -75,14 +75,14 @@ class Daemon:
         wanted = OwnRecord("own", gossip=(Endpoint(host, 51800),))
         self.writer = OwnRecordWriter(MESH.id, NODE.identity, wanted, CERTIFIED)
 
-    def publish(self, store: NodeLedger) -> None:
+    def publish(self, store: NodeStore) -> None:
         document = self.writer.sign_if_changed()
         if document is not None:
             store.take([document.raw])
 
 
 def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take(NODE.documents())
     one, other = Daemon("192.0.2.1"), Daemon("192.0.2.2")
     one.writer.merge_members(store.members)
@@ -98,7 +98,7 @@ def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
 
 @given(st.booleans())
 def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool) -> None:
-    store = NodeLedger(MESH.id)
+    store = NodeStore(MESH.id)
     store.take(NODE.documents())
     both = [Daemon("192.0.2.1"), Daemon("192.0.2.2")]
     for one in both:
