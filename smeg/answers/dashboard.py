@@ -1,6 +1,6 @@
 """Caches the newest state snapshot of every actor, and builds `status` and the other read-only responses from them.
 
-The dashboard never asks an actor, so a stuck actor cannot delay a response. Each mesh has a `MeshView`. Throughout,
+The cache never queries an actor, so a stuck actor cannot delay a response. Each mesh has a `MeshView`. Throughout,
 `wall` is Unix time and `now` is monotonic seconds.
 """
 
@@ -54,7 +54,7 @@ STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 
 
 class Dashboard:
-    """A mesh is known from `MeshAnnounced` until `MeshStopped`."""
+    """The read model of the daemon. It holds a mesh from `MeshAnnounced` until `MeshStopped`."""
 
     def __init__(
         self,
@@ -194,13 +194,13 @@ class Dashboard:
         """All members, or those in one of these states. Raises `LocalError`."""
         view, names = self.find(text), self.dns_names()
         devices = device_rows(view, self.node, wall, self.zone, names)
-        statics = [row for row in devices if not states or row["state"] in states]
+        device_list = [row for row in devices if not states or row["state"] in states]
         members = member_rows(view, self.node, states or STATES, now, wall, names=names)
         for row in members:
             if not row["tags"]:
                 # Released daemons omit empty tags on the control socket. The client restores the default.
                 del cast("dict[str, object]", row)["tags"]
-        return {"mesh": view.reference, "members": members, "statics": statics}
+        return {"mesh": view.reference, "members": members, "statics": device_list}
 
     def events(self, text: str | None, run: str | None, since: int | None, last: int | None) -> Events:
         """The events of one mesh or all: from the number `since` in this `run`, or else the `last` ones."""
@@ -222,8 +222,8 @@ class Dashboard:
         return Lookup({view.id: view for view in self.matching(mesh)}, self._external_domains, self.zone, wall)
 
     def route_reports(self, wall: int) -> RouteReports:
-        expected = forecast(self.node, self._effective_policy(), self.meshes, (), wall)
-        return RouteReports(self.node, self.meshes, expected, wall)
+        dry_run = forecast(self.node, self._effective_policy(), self.meshes, (), wall)
+        return RouteReports(self.node, self.meshes, dry_run, wall)
 
     def _effective_policy(self) -> RoutePolicy:
         """The route policy, without the networks that this node does not reach at the moment."""
@@ -244,11 +244,11 @@ class Dashboard:
 
     def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
         """A mesh's interface and its pending changes, as if the nodes `without` had failed. Raises `LocalError`."""
-        view, gone = self.find(text), self._find_other_nodes(without)
+        view, failed = self.find(text), self._find_other_nodes(without)
         routes = view.routes
-        if gone:
-            routes = forecast(self.node, self._effective_policy(), self.meshes, gone, wall).routes.get(view.id)
-        return describe_interface(view, pending_operations(view, self.node, routes, gone, self._keepalive))
+        if failed:
+            routes = forecast(self.node, self._effective_policy(), self.meshes, failed, wall).routes.get(view.id)
+        return describe_interface(view, pending_operations(view, self.node, routes, failed, self._keepalive))
 
     def _find_other_nodes(self, names: Collection[str]) -> frozenset[NodeKey]:
         """The other members with these names or ids, in any mesh. Raises `LocalError`."""
@@ -275,7 +275,7 @@ class Dashboard:
                 for each in self._supervision.actors
             ],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
-            "long_names": fqdn_only,
+            "long_names": fqdn_only,  # Members that resolve only by their FQDNs.
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
             "offers": own_offers(self.meshes.values(), self.node, self.policy),
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
@@ -303,9 +303,9 @@ class Dashboard:
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._journal.problems.of([view.id for view in views])
-        of_daemon = self._journal.problems.of([])
-        of_meshes = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
-        hinted = {each: view.with_admin_hint(each) for view, each in of_meshes if each not in of_daemon}
+        daemon_problems = self._journal.problems.of([])
+        mesh_problems = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
+        hinted = {each: view.with_admin_hint(each) for view, each in mesh_problems if each not in daemon_problems}
         found = [with_withdrawal_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))

@@ -15,31 +15,32 @@ from smeg.errors import LocalError
 
 
 def details(dashboard: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
-    """`text` defaults to this node. `now` is monotonic seconds, `wall` is Unix time. Raises `LocalError`."""
+    """Describe the member, device or DNS record that `text` names, or this node if it is None. A DNS record goes into
+    the JSON field `given_name`. `now` is monotonic seconds, `wall` is Unix time. Raises `LocalError`."""
     lookup = dashboard.lookup(wall, mesh or "")
     if text is None and len(lookup.views) > 1:
         names = ", ".join(sorted(view.name for view in lookup.views.values()))
         raise LocalError("ambiguous-mesh", f"this node is in several meshes: {names}", "choose one with --mesh")
     text = node_id(dashboard.node) if text is None else text
-    record = lookup.find_record(text)
-    if record is None:
-        return _of_host(dashboard, lookup.host(text), now, wall)
-    result = _empty(record.view)
+    match = lookup.find_record(text)
+    if match is None:
+        return _host_details(dashboard, lookup.host(text), now, wall)
+    result = _empty_details(match.view)
     try:
-        target = lookup.target(record)
+        target = lookup.target(match)
     except LocalError as error:
         result["problem"] = problem_row(error.problem)
     else:
         if isinstance(target, IPv4Address):
             result["ipv4"] = str(target)
         else:
-            result = _of_host(dashboard, Host(record.view, record.view.table[target].address), now, wall)
-    return {**result, "given_name": dashboard.names(record.view).row(record.name)}
+            result = _host_details(dashboard, Host(match.view, match.view.table[target].address), now, wall)
+    return {**result, "given_name": dashboard.names(match.view).row(match.record)}
 
 
-def _of_host(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details:
+def _host_details(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details:
     view, address = host.view, str(host.address)
-    result: Details = {**_empty(view), "address": address}
+    result: Details = {**_empty_details(view), "address": address}
     key, dns_names = view.table.at(host.address), dashboard.dns_names()
     if key is None:
         devices = device_rows(view, dashboard.node, wall, dashboard.zone, dns_names)
@@ -51,7 +52,7 @@ def _of_host(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details
     return {**result, "ipv4": member.get("ipv4"), "member": member, "names": names}
 
 
-def _empty(view: MeshView) -> Details:
+def _empty_details(view: MeshView) -> Details:
     return Details(
         mesh=view.reference, address=None, ipv4=None, member=None, device=None, given_name=None, names=[], problem=None
     )

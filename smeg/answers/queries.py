@@ -30,7 +30,7 @@ from smeg.rules.parser import INTERNET
 class Query(Struct, frozen=True):
     dashboard: Dashboard
     now: float
-    """In monotonic seconds."""
+    """Monotonic seconds."""
     wall: int
     """Unix time."""
 
@@ -51,7 +51,7 @@ def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]
 
 
 def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
-    """Register a check that may refuse a command before it goes to its actor. Only the dashboard knows all meshes."""
+    """Register a check that may refuse a command before it goes to its actor. Only the cache knows all meshes."""
 
     def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:
         PRECHECKS[command] = function

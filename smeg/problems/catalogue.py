@@ -25,17 +25,17 @@ BY_SUBJECT = {
 }
 KINDS = {kind.code: kind for kinds in BY_SUBJECT.values() for kind in kinds}
 _RANKS = {code: rank for rank, code in enumerate(KINDS)}
-_UNEXPECTED = ProblemKind("", Severity.PROBLEM, "An error in the routine work of the daemon can have any code.", "")
+_UNDECLARED = ProblemKind("", Severity.PROBLEM, "An error in the routine work of the daemon can have any code.", "")
 
 
 def is_problem(code: str) -> bool:
     """Whether a code makes the node unhealthy by itself."""
-    return KINDS.get(code, _UNEXPECTED).severity is Severity.PROBLEM
+    return KINDS.get(code, _UNDECLARED).severity is Severity.PROBLEM
 
 
 def is_explained(kind: ProblemKind, found: Iterable[Problem]) -> bool:
-    """Whether any of these problems would be the cause of a problem of this kind."""
-    return any(kind.code in KINDS.get(problem.code, _UNEXPECTED).explains for problem in found)
+    """Whether any problem in `found` is a declared cause of `kind`."""
+    return any(kind.code in KINDS.get(problem.code, _UNDECLARED).explains for problem in found)
 
 
 def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Problem]]:
@@ -44,7 +44,7 @@ def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Pr
     A cause inherits the severity of the consequences that it suppresses.
     """
     in_order = sorted(found, key=lambda problem: _RANKS.get(problem.code, -1))
-    kinds = {problem: KINDS.get(problem.code, _UNEXPECTED) for problem in in_order}
+    kinds = {problem: KINDS.get(problem.code, _UNDECLARED) for problem in in_order}
     present = set(kinds.values())
     explained = {code for kind in present for code in kind.explains}
     problems, notes = [], []

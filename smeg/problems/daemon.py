@@ -1,4 +1,6 @@
-"""Declares the `status` problems of the daemon's state folder, configuration, ports and actors."""
+"""Declares the `status` problems of the daemon's state folder, configuration, ports and actors. Each has a code, a
+severity, a meaning and a default hint. Keyword arguments are alternative hints, which the reporting code selects by
+name."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Declares the `status` problems of advertising and using exit nodes."""
+"""Declares the `status` problems of advertising and using exit nodes. Each has a code, a severity, a meaning and a
+default hint. Keyword arguments are alternative hints, which the reporting code selects by name."""
 
 from __future__ import annotations
 

@@ -16,6 +16,7 @@ OWN_FAILURES = """
 """
 """These codes say that the daemon has failed at its own work, which any new version may cause."""
 CODES_BY_VERSION = {
+    # The version that first checked for each code.
     "0.1.0": """
         accept-failed address-not-here advertise-refused alias-taken annex-too-large authority-kept bridged-around
         cannot-listen database-damaged device-gone dns-unusable double-counter endpoint-inside-mesh evicted hook-failed
@@ -47,12 +48,14 @@ CODES_BY_VERSION = {
 
 
 def was_undetected_in(code: str, former_version: str) -> bool:
-    """Whether the former version may have had this fault without reporting it."""
+    """Whether `former_version` had no check for this problem, and so may have had the fault without reporting it."""
     if code not in KINDS or code in OWN_FAILURES.split():
         return False
-    since = next((version for version, codes in CODES_BY_VERSION.items() if code in codes.split()), __version__)
-    return _numbers(former_version) < _numbers(since)
+    first_checked_in = next(
+        (version for version, codes in CODES_BY_VERSION.items() if code in codes.split()), __version__
+    )
+    return _parse_version(former_version) < _parse_version(first_checked_in)
 
 
-def _numbers(version: str) -> list[int]:
+def _parse_version(version: str) -> list[int]:
     return [int(part) for part in version.split(".") if part.isdecimal()]

@@ -1,10 +1,11 @@
-"""Declares the `status` problems of the host's routing, firewalls and nftables tables."""
+"""Declares the `status` problems of the host's routing, firewalls and nftables tables. Each has a code, a severity, a
+meaning and a default hint. Keyword arguments are alternative hints, which the reporting code selects by name."""
 
 from __future__ import annotations
 
 from smeg.ports import in_words, inviter_ports
 from smeg.problems import exits, tunnels
-from smeg.problems.kind import ProblemKind, Severity
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
 from smeg.problems.nftables import NFT_REMEDIES
 
 MISROUTED = ProblemKind(
@@ -15,8 +16,8 @@ MISROUTED = ProblemKind(
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
     local="add it again with `ip -{family} rule add priority 0 lookup local`",
 )
-_BY_SOURCE = {
-    "usual": "remove it with `{command}`, or change the program that has added it",
+_SOURCE_RULE_REMEDIES = {
+    DEFAULT_REMEDY: "remove it with `{command}`, or change the program that has added it",
     "throw": "exempt these packets with `{command}`, and add that command to whatever sets up the routing rule",
 }
 MISROUTED_BY_SOURCE = ProblemKind(
@@ -24,14 +25,14 @@ MISROUTED_BY_SOURCE = ProblemKind(
     Severity.PROBLEM,
     "A source-based routing rule misroutes forwarded packets, or packets from the host's mesh addresses.",
     explains=(),
-    **_BY_SOURCE,
+    **_SOURCE_RULE_REMEDIES,
 )
 REFUSED_BY_SOURCE = ProblemKind(
     "refused-by-source",
     Severity.NOTE,
     "A routing rule keeps some machines behind the host from the meshes. This may be intended, as for a guest network.",
     explains=(),
-    **_BY_SOURCE,
+    **_SOURCE_RULE_REMEDIES,
 )
 TUNNEL_MISROUTED = ProblemKind(
     "tunnel-misrouted",
@@ -137,11 +138,11 @@ FIREWALL_BLOCKS_MEMBERS = ProblemKind(
     "The host's firewall blocks packets of members, and the daemon may not or cannot open the firewall.",
     "allow them with `{commands}`",
 )
-_FIND_CHAIN = (
+_FIND_CHAIN_HINT = (
     "find its {hook} chain with `nft list ruleset`, `iptables-legacy -S` or `ip6tables-legacy -S` on the host, and "
     "accept these packets for the interfaces smeg-* there"
 )
-_OPEN_CHAIN = (
+_SUSPECT_CHAINS_HINT = (
     "accept these packets for the interfaces smeg-* in that firewall; of the chains that smeg-node can read, these "
     "have drop rules: {commands}"
 )
@@ -149,22 +150,22 @@ FORWARDING_DROPPED = ProblemKind(
     "forwarding-dropped",
     Severity.PROBLEM,
     "Counters show that another firewall drops the packets that the host forwards for members.",
-    _FIND_CHAIN,
-    suspects=_OPEN_CHAIN,
+    _FIND_CHAIN_HINT,
+    suspects=_SUSPECT_CHAINS_HINT,
 )
 OWN_TRAFFIC_DROPPED = ProblemKind(
     "own-traffic-dropped",
     Severity.PROBLEM,
     "Counters show that another firewall drops the packets that the host sends into the meshes, or the answers.",
-    _FIND_CHAIN,
-    suspects=_OPEN_CHAIN,
+    _FIND_CHAIN_HINT,
+    suspects=_SUSPECT_CHAINS_HINT,
 )
 INBOUND_DROPPED = ProblemKind(
     "members-dropped",
     Severity.NOTE,
     "Counters show that another firewall drops the connections that members make to the host. This may be intended.",
-    _FIND_CHAIN,
-    suspects=_OPEN_CHAIN,
+    _FIND_CHAIN_HINT,
+    suspects=_SUSPECT_CHAINS_HINT,
 )
 MESH_ADDRESSES_EXPOSED = ProblemKind(
     "mesh-addresses-open",

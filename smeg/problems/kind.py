@@ -7,8 +7,8 @@ from enum import StrEnum
 
 from smeg.errors import LocalError, Problem
 
-DEFAULT_REMEDY = "usual"
-"""The name of the remedy that is used unless the reporting code selects another."""
+DEFAULT_REMEDY = "default_remedy"
+"""The name of the remedy that applies unless another is selected. It is also a parameter name of `ProblemKind`."""
 
 
 class Severity(StrEnum):
@@ -21,29 +21,29 @@ class Severity(StrEnum):
 
 
 class ProblemKind:
-    """`meaning` is for the manual. `usual` (the default remedy) and the named `remedies` are `str.format` templates for
-    the hint. While a problem of this kind lasts, `status` suppresses the kinds that it `explains`."""
+    """`meaning` is for the manual. A remedy is a `str.format` template for the hint: `default_remedy`, or one of the
+    named `remedies`. While a problem of this kind lasts, `status` suppresses the kinds that it `explains`."""
 
     def __init__(
         self,
         code: str,
         severity: Severity,
         meaning: str,
-        usual: str,
+        default_remedy: str,
         explains: Iterable[ProblemKind] = (),
         **remedies: str,
     ) -> None:
         self.code = code
         self.severity = severity
         self.meaning = meaning
-        self.remedies = {DEFAULT_REMEDY: usual, **remedies}
+        self.remedies = {DEFAULT_REMEDY: default_remedy, **remedies}
         self.explains = frozenset(kind.code for kind in explains)
 
     def hint(self, remedy: str = DEFAULT_REMEDY, /, **values: object) -> str:
         return without_surrogates(self.remedies[remedy].format(**values))
 
     def problem(self, message: str, remedy: str = DEFAULT_REMEDY, /, **values: object) -> Problem:
-        """`message` says what was seen."""
+        """A problem of this kind. `message` describes the symptom, and `values` fill in the remedy's template."""
         return Problem(self.code, without_surrogates(message), self.hint(remedy, **values))
 
     def error(self, message: str, remedy: str = DEFAULT_REMEDY, /, **values: object) -> LocalError:

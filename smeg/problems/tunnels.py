@@ -1,12 +1,13 @@
-"""Declares the `status` problems of reaching other members."""
+"""Declares the `status` problems of reaching other members. Each has a code, a severity, a meaning and a default hint.
+Keyword arguments are alternative hints, which the reporting code selects by name."""
 
 from __future__ import annotations
 
 from smeg.problems import names
-from smeg.problems.kind import ProblemKind, Severity
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
 
-_FOR_SILENT_TUNNELS = {
-    "usual": "run `smeg-cli doctor` here and on {name}",
+_DEAD_TUNNEL_REMEDIES = {
+    DEFAULT_REMEDY: "run `smeg-cli doctor` here and on {name}",
     "port": "open UDP port {port} in the firewall of {name}, and in any firewall or router in front of that host",
     "outbound": "look for a firewall that drops UDP from this host to {name}; `smeg-cli doctor` there tests that side",
     "inbound": "look for a firewall that drops UDP from {name} to this host",
@@ -14,7 +15,7 @@ _FOR_SILENT_TUNNELS = {
 }
 """`smeg/answers/paths/silent_tunnels.py` chooses among these remedies."""
 
-_NEW_CODE = "run `smeg-cli up` on an admin's machine, and here the command that it prints"
+_INVITE_AGAIN = "run `smeg-cli up` on an admin's machine, and here the command that it prints"
 
 NO_PEER = ProblemKind(
     "no-peer",
@@ -25,16 +26,16 @@ NO_PEER = ProblemKind(
     explains=(names.SPLIT_DNS_UNRESPONSIVE,),
     no_route="connect this host to a network with a route to {host}; `ip route get {host}` shows the route",
     name_not_found="check with `getent hosts {host}` that this host has a working DNS server, and that the name "
-    f"exists; if {{name}} has another name now, {_NEW_CODE}",
+    f"exists; if {{name}} has another name now, {_INVITE_AGAIN}",
     refused="start smeg-node on {name} with `smeg-cli up`; if it runs, a firewall refuses TCP port {port}, or {name} "
-    f"has another address or port: then {_NEW_CODE}",
+    f"has another address or port: then {_INVITE_AGAIN}",
     no_answer="check that {name} is on, and that its firewall or router allows TCP port {port}. If this network "
     "allows only web ports, {name} needs `gossipPort: 443`: see `smeg-cli manual web-ports`. If {name} has a new "
-    f"address, {_NEW_CODE}",
+    f"address, {_INVITE_AGAIN}",
     no_answer_at_web_port="check that {name} is on, that its firewall or router allows TCP port {port}, and that "
-    f"this network has no captive portal. If {{name}} has a new address, {_NEW_CODE}",
+    f"this network has no captive portal. If {{name}} has a new address, {_INVITE_AGAIN}",
     other_node="if {name} was reinstalled, restore its backup there with `smeg-cli restore FILE`. Without a "
-    f"backup, or if {{name}} has a new address, {_NEW_CODE}; if that is a new mesh, leave the old mesh with "
+    f"backup, or if {{name}} has a new address, {_INVITE_AGAIN}; if that is a new mesh, leave the old mesh with "
     "`smeg-cli leave-mesh {mesh}`. If this network has a captive portal, log in",
     silent="smeg-node on {name} may hang, or may no longer have this node as a member: run `smeg-cli status` and "
     "`smeg-cli members` there. If this node is not listed, run `smeg-cli leave-mesh {mesh}` here, and join again",
@@ -43,7 +44,7 @@ NO_PEER = ProblemKind(
     private="if this host is in the network of {name}, check that {name} is on and allows TCP port {port}. "
     "From other networks, {name} needs a public address: in its router, forward {ports} to it; then run "
     "`smeg-cli up --public-endpoint HOST` there, and here the command that it prints. If {name} only has a new "
-    f"address, {_NEW_CODE}",
+    f"address, {_INVITE_AGAIN}",
     moved="run `smeg-cli up` on an admin's machine, and on another member the command that it prints; or give this "
     "host its old address back",
     not_dialled="start another member in this host's network; for members elsewhere, open the ports that "
@@ -71,7 +72,7 @@ PEER_UNREACHABLE = ProblemKind(
     Severity.PROBLEM,
     "A peer is alive, but has not answered through its tunnel for 10 s, or for 20 s if no cause was found.",
     explains=(),
-    **_FOR_SILENT_TUNNELS,
+    **_DEAD_TUNNEL_REMEDIES,
     no_gossip="look for a firewall or missing route between the two hosts; or add a peer that reaches both: it will "
     "relay",
 )
@@ -96,7 +97,7 @@ UDP_BLOCKED = ProblemKind(
     Severity.NOTE,
     "UDP packets got no answer, so a tunnel uses TCP.",
     explains=(),
-    **_FOR_SILENT_TUNNELS,
+    **_DEAD_TUNNEL_REMEDIES,
     served="run `smeg-cli status` on {name}, which has chosen TCP and looks for the cause",
 )
 ISOLATED_PEER = ProblemKind(
@@ -125,7 +126,7 @@ MEMBER_UNREACHABLE = ProblemKind(
     "A member is alive, but packets do not reach it. The member is a client, or a peer that is reached through a "
     "relay.",
     explains=(),
-    **_FOR_SILENT_TUNNELS,
+    **_DEAD_TUNNEL_REMEDIES,
 )
 NO_ML_KEM = ProblemKind(
     "no-ml-kem",

@@ -20,7 +20,7 @@ from smeg.rules.verdicts import Evaluator, Side
 
 
 class ConnectionCheck:
-    """`mesh` is the id of the mesh that has these rules. `meshes` maps the ids of this node's meshes to their names."""
+    """Evaluates the rules of the mesh with the id `mesh`. `meshes` maps the ids of this node's meshes to names."""
 
     def __init__(
         self,
@@ -33,11 +33,11 @@ class ConnectionCheck:
         self._signed = signed
         self._offline = offline
         self._access = signed.access(entities)
-        self._mesh = meshes[mesh]
+        self._mesh_name = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
     def answer(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> AccessVerdict:
-        """`resolve` maps a DNS record's name to its target, unless it is a keyword or group. Raises `LocalError`."""
+        """Whether the connection is allowed. `resolve` maps a DNS record's name to its target. Raises `LocalError`."""
         try:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
@@ -49,19 +49,19 @@ class ConnectionCheck:
         sender = self._find(evaluator, names[0], is_source=True)
         receiver = self._find(evaluator, names[1], is_source=False)
         verdict = evaluator.verdict(sender, receiver, services)
-        missing = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
+        unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
         rule = verdict.rule
         lines = LINE_BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
         stale = [] if verdict.allowed else [self._stale_binding_note(each.entity) for each in (sender, receiver)]
         return {
-            "from": self._shown(sender),
-            "to": self._shown(receiver),
+            "from": self._display_name(sender),
+            "to": self._display_name(receiver),
             "allowed": verdict.allowed,
             "line": rule.line if rule is not None and rule.line else None,
             "rule": " ".join(map(str.strip, lines)),
             "services": listed(verdict.reached),
             "reason": verdict.reason,
-            "notes": [*(f"nobody has {each} now" for each in missing), *filter(None, [verdict.note, *stale])],
+            "notes": [*(f"nobody has {each} now" for each in unassigned), *filter(None, [verdict.note, *stale])],
         }
 
     def _stale_binding_note(self, host: Entity) -> str:
@@ -70,11 +70,11 @@ class ConnectionCheck:
         if host.kind is not Kind.MEMBER or not ids or host.id in ids:
             return ""
         old = next((each for each in self._access.entities if each.id in ids), None)
-        commands = [command_to_rebind(self._mesh)]
+        commands = [command_to_rebind(self._mesh_name)]
         if old is not None:
             if old.name != host.name or not self._is_offline(old):
                 return ""
-            commands.insert(0, f"smeg-cli forget {self._mesh} {host.name}")
+            commands.insert(0, f"smeg-cli forget {self._mesh_name} {host.name}")
         run = " and then ".join(f"`{each}`" for each in commands)
         return f"the rules refer to an earlier {host.name}; if this one replaces it, run {run} on an admin"
 
@@ -84,8 +84,10 @@ class ConnectionCheck:
     def _without_zone(self, text: str) -> str:
         """The name in the form that the rules use. The text may be an FQDN, such as web.home.smeg."""
         labels = text.strip().rstrip(".").split(".")
-        if as_network(text.strip()) is None and self._mesh in (zone := [label_or_text(each) for each in labels[1:-1]]):
-            text = ".".join(labels[: 1 + zone.index(self._mesh)])
+        if as_network(text.strip()) is None and self._mesh_name in (
+            zone := [label_or_text(each) for each in labels[1:-1]]
+        ):
+            text = ".".join(labels[: 1 + zone.index(self._mesh_name)])
         return _canonical(text)
 
     def _find(self, evaluator: Evaluator, name: str, is_source: bool) -> Side:
@@ -106,12 +108,12 @@ class ConnectionCheck:
         if name.startswith("mesh:") and is_source:
             raise LocalError("unknown-node", f"this node is not in {name}", "give an address in that mesh")
         if name.startswith("mesh:") or as_network(name) is not None:
-            message = f"{name} is neither in {self._mesh} nor shared there"
+            message = f"{name} is neither in {self._mesh_name} nor shared there"
             hint = "for another mesh, ask on one of its members: its own rules decide"
             raise LocalError("unknown-node", message, hint)
-        near = suggestion(name, host_name_resolver(self._access.entities).names())
-        hint = f"{near}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
-        raise LocalError("unknown-node", f"no member of {self._mesh} is called {name!r}", hint)
+        did_you_mean = suggestion(name, host_name_resolver(self._access.entities).names())
+        hint = f"{did_you_mean}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
+        raise LocalError("unknown-node", f"no member of {self._mesh_name} is called {name!r}", hint)
 
     def _candidates(self, evaluator: Evaluator, name: str, is_source: bool) -> list[Side]:
         """Everything that an address, a network, a keyword, a group, a host name or `mesh:NAME` may stand for."""
@@ -125,13 +127,15 @@ class ConnectionCheck:
             return _without_subranges(evaluator.sides(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
             return [evaluator.side(self._access.entities.index(each)) for each in hosts]
-        meshes = [each for each, its_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{its_name}")]
+        meshes = [
+            each for each, mesh_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{mesh_name}")
+        ]
         if meshes and is_source:
             return [evaluator.at(overlay_prefix(each), is_source)[0] for each in meshes]
         # Any other name in the rules is bound to the node that had it when the rules were signed.
         return _without_subranges(evaluator.sides(name, is_source)) if name.startswith(PREFIXES) else []
 
-    def _shown(self, side: Side) -> str:
+    def _display_name(self, side: Side) -> str:
         entity = side.entity
         if entity.kind is Kind.NETWORK and side.address is not None:
             return str(side.address)
@@ -147,7 +151,7 @@ def find_hosts(entities: Iterable[Entity], text: str) -> list[Entity]:
 
 
 def _canonical(text: str) -> str:
-    """An invalid name is returned unchanged, so that the error can quote it."""
+    """Normalise a name. An invalid name is returned unchanged, so that the error can quote it."""
     try:
         return canonical_name(text)
     except ValueError:

@@ -1,4 +1,7 @@
-"""Reports on a mesh's access rules (ACL): their text, who enforces them, and the effect of a proposed change."""
+"""Reports on a mesh's access rules (ACL): their text, who enforces them, and the effect of a proposed change.
+
+The keys of the responses are released JSON fields (`smeg/commands/rules.py`). Those that mislead have a comment.
+"""
 
 from __future__ import annotations
 
@@ -29,19 +32,18 @@ from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
 from smeg.rules.version_check import base_version_conflict
 
-_FORGEABLE = {
+_SPOOFING_REASONS = {
     Kind.DEVICE: "a device's peer can spoof its address",
     Kind.NETWORK: "a subnet router can spoof the addresses of its subnet",
-    Kind.OUTSIDE: "any bridge between the meshes can spoof its address",
+    Kind.OUTSIDE: "any bridge between the meshes can spoof its address",  # A source in another mesh.
     Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
 }
-"""Why the source address of a packet may be forged, for each kind of source."""
+"""Why a packet's source address may be spoofed, for each kind of source. A member's can only if a relay decrypts."""
 
 
 class RulesReport:
-    """`meshes` maps the ids of this node's meshes to their names. `wall` is Unix time."""
-
     def __init__(self, view: MeshView, meshes: Mapping[str, str], wall: int) -> None:
+        """`meshes` maps the ids of this node's meshes to their names. `wall` is Unix time."""
         self._view = view
         self._meshes = meshes
         self._wall = wall
@@ -66,24 +68,24 @@ class RulesReport:
             "text": signed.numbered(current.version).text if current is not None else None,
             "signed": change.at if change is not None else None,
             "by": self._signer(change.by) if change is not None else "",
-            "trial_until": signed.until or None,
+            "trial_until": signed.until or None,  # When unconfirmed rules roll back.
             "members": rows,
-            "phones": sum(entity.kind is Kind.DEVICE for entity in entities),
-            "unproven": list(self._forgeable_sources(signed.access(entities))) if signed.text is not None else [],
-            "gone": stale_names(signed, entities),
+            "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
+            "unproven": list(self._spoofing_warnings(signed.access(entities))) if signed.text is not None else [],
+            "gone": stale_names(signed, entities),  # Names that are bound to former members.
             "lost_by": [each["by"] for each in lost],
             "lost": lost,
         }
 
-    def _forgeable_sources(self, access: Access) -> Iterator[str]:
+    def _spoofing_warnings(self, access: Access) -> Iterator[str]:
         """A sentence for each kind of allowed source whose packets others could forge."""
         allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)  # A bit set of entities.
         decrypted = self._view.relays.decrypted_members()
         sources = (access.entities[index] for index in indexes(allowed))
-        unproven = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
-        for kind, words in _FORGEABLE.items():
-            if found := [each for each in unproven if each.kind is kind]:
-                yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
+        spoofable = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
+        for kind, reason in _SPOOFING_REASONS.items():
+            if found := [each for each in spoofable if each.kind is kind]:
+                yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {reason}"
 
     def _lost_rules(self, lost: ChangeVersion) -> LostRules:
         change = lost.change
@@ -102,11 +104,13 @@ class RulesReport:
         return founders[0] if len(founders) == 1 else "an admin"
 
     def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
-        """A row for each member. A bug makes versions before `FIXED_IN` allow too much under some rules."""
+        """Whether each member enforces the rules. Versions before `FIXED_IN` have a bug, and may allow too much."""
         table = self._view.table
         older = {key for key, member in table.items() if is_before(member.record, FIXED_IN)}
-        holes = wrongly_allowed(signed.access(self._entities), older) if older and signed.text is not None else {}
-        return [self._enforcement_row(key, holes.get(key, ())) for key in table]
+        over_allowed_by = (
+            wrongly_allowed(signed.access(self._entities), older) if older and signed.text is not None else {}
+        )
+        return [self._enforcement_row(key, over_allowed_by.get(key, ())) for key in table]
 
     def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity]) -> EnforcingMember:
         """Whether a member enforces the newest rules. It would treat `over_allowed` as part of a wider network."""
@@ -118,11 +122,11 @@ class RulesReport:
         elif over_allowed and not problem:
             names = in_words(over_allowed, "and")
             problem = f"takes {names} for part of a wide network; upgrade it to {FIXED_IN} or later"
-        wanted = current.version if current is not None and current.value else 0
+        wanted_version = current.version if current is not None and current.value else 0
         liveness = self._view.state_of(key)
         if problem:
             state = "cannot"
-        elif not wanted or version == wanted or version > self._merged_state.highest_number:
+        elif not wanted_version or version == wanted_version or version > self._merged_state.highest_number:
             state = "enforced"
         else:
             state = "not yet" if liveness in ("alive", "unknown") else "off"
@@ -142,19 +146,21 @@ class RulesReport:
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
         changes = [] if checked.mistakes else differences(enforced, signed, self._entities)
         allows = signed.rules is not None and bool(signed.rules.allow)
-        outdated = None if checked.mistakes else base_version_conflict(self._merged_state, read(text).rules.version)
+        version_conflict = (
+            None if checked.mistakes else base_version_conflict(self._merged_state, read(text).rules.version)
+        )
         own = None if checked.mistakes else self._view.own
         return {
-            "outdated": outdated,
+            "outdated": version_conflict,  # Why the edited version conflicts with the current rules.
             "mistakes": _mistake_rows(checked.mistakes),
             "warnings": _mistake_rows(checked.warnings),
             "blocks_everything": not allows and not checked.mistakes,
-            "moved": list(checked.moved),
+            "moved": list(checked.moved),  # Names that would be bound to another machine.
             "changes": [
                 {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
                 for each in changes
             ],
-            "unable": [row for row in self._enforcement_rows(signed) if row["state"] == "cannot"],
+            "unable": [row for row in self._enforcement_rows(signed) if row["state"] == "cannot"],  # To enforce.
             "ends_connection": bool(
                 connection and own and would_block(connection, own, enforced, signed, self._entities)
             ),

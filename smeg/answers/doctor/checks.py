@@ -35,7 +35,7 @@ def findings(facts: Facts, config: Config) -> list[Finding]:
     return [finding for check in CHECKS for finding in check(facts, config)]
 
 
-def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.daemon is None:
         error = facts.daemon_error or Problem(
             "daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`"
@@ -53,50 +53,52 @@ def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
         yield from (Finding("daemon", State.WARNING, message, hint) for message, hint in facts.daemon.notes)
 
 
-def _privileges(facts: Facts, config: Config) -> Iterable[Finding]:
-    if facts.daemon is None or (rights := facts.daemon.rights) is None:
+def _check_privileges(facts: Facts, config: Config) -> Iterable[Finding]:
+    if facts.daemon is None or (privileges := facts.daemon.rights) is None:
         return
-    if rights["why_root"]:
-        message = f"smeg-node runs as root, because {rights['why_root']}"
+    if privileges["why_root"]:
+        message = f"smeg-node runs as root, because {privileges['why_root']}"
         yield Finding("rights", State.WARNING, message, "`smeg-cli manual rights` says how it gets a user of its own")
-    elif rights["user"] == "root":
+    elif privileges["user"] == "root":
         yield Finding("rights", State.GOOD, "smeg-node runs as root")
     else:
-        capabilities = ", ".join(rights["capabilities"]) or "no network capabilities"
-        helper = ", and has a root helper" if rights["helper"] else ""
-        yield Finding("rights", State.GOOD, f"smeg-node runs as the user {rights['user']} with {capabilities}{helper}")
+        capabilities = ", ".join(privileges["capabilities"]) or "no network capabilities"
+        helper = ", and has a root helper" if privileges["helper"] else ""
+        yield Finding(
+            "rights", State.GOOD, f"smeg-node runs as the user {privileges['user']} with {capabilities}{helper}"
+        )
 
 
-def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.backend == "dry-run":
         yield Finding("wireguard", State.WARNING, "the backend is dry-run, so there is no interface and no traffic",
                       "set `backend: auto` in the configuration")  # fmt: skip
         return
     has_kernel = facts.kernel_module is not None
     is_tun_denied = facts.root and bool(facts.tun_error)
-    userspace = facts.program is not None and facts.tun_error is not None and not is_tun_denied
+    has_userspace = facts.program is not None and facts.tun_error is not None and not is_tun_denied
     if config.backend in ("auto", "kernel") and has_kernel:
         detail = "has WireGuard" if facts.kernel_module == "loaded" else "can load WireGuard when needed"
         yield Finding("wireguard", State.GOOD, f"kernel {facts.kernel_release} {detail}")
-    elif config.backend in ("auto", "userspace") and userspace:
+    elif config.backend in ("auto", "userspace") and has_userspace:
         is_fallback = config.backend == "auto"
         detail = "the kernel has no WireGuard, so " if is_fallback else ""
         yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program} (userspace)")
-        yield from _speed(facts)
+        yield from _slow_wireguard_go(facts)
         if facts.tun_error and facts.daemon is None and not facts.access_denied:
             yield Finding("wireguard", State.WARNING, f"this user cannot open /dev/net/tun: {facts.tun_error}",
                           "start smeg-node as root, or give its user access to the device")  # fmt: skip
     elif facts.daemon is not None and facts.daemon.backends & {"kernel", "userspace"}:
         detail = " and ".join(sorted(facts.daemon.backends))
         yield Finding("wireguard", State.GOOD, f"smeg-node has WireGuard interfaces (backend: {detail})")
-        yield from _speed(facts)
+        yield from _slow_wireguard_go(facts)
     else:
         missing = [] if has_kernel else [f"kernel {facts.kernel_release} has no WireGuard"]
         missing += [] if facts.program else [f"{config.wireguard_program} is not installed"]
         missing += [] if facts.tun_error is not None else ["there is no /dev/net/tun"]
         missing += [f"root cannot open /dev/net/tun: {facts.tun_error}"] if is_tun_denied else []
         hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
-        if facts.program and not userspace and config.backend != "kernel":
+        if facts.program and not has_userspace and config.backend != "kernel":
             hint = NO_BACKEND.hint("closed_tun" if is_tun_denied else "tun")
         yield Finding("wireguard", State.WRONG, "; ".join(missing), hint)
     if facts.daemon is None and not facts.access_denied and not facts.net_admin:
@@ -104,8 +106,7 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
                       "start smeg-node as root or with the capability NET_ADMIN")  # fmt: skip
 
 
-def _speed(facts: Facts) -> Iterable[Finding]:
-    """Warn if a slow wireguard-go is in use."""
+def _slow_wireguard_go(facts: Facts) -> Iterable[Finding]:
     version, has_faster = facts.slow_program
     if version:
         steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
@@ -116,7 +117,7 @@ def _speed(facts: Facts) -> Iterable[Finding]:
         yield Finding("wireguard", State.WARNING, message, "; then ".join(steps))
 
 
-def _ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
     if not facts.ipv6 or facts.ipv6_disabled:
         problem = no_ipv6_problem(is_absent=not facts.ipv6)
         yield Finding("ipv6", State.WRONG, problem.message, problem.hint)
@@ -124,7 +125,7 @@ def _ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("ipv6", State.GOOD, "IPv6 is on for new interfaces")
 
 
-def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
     advertises = bool(config.advertise) or config.advertise_defaults
     if config.is_client:
         yield Finding("forwarding", State.GOOD, "not tested: a client does not forward packets")
@@ -142,7 +143,7 @@ def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("forwarding", State.GOOD, message)
 
 
-def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_ports_bindable(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.is_client:
         yield Finding("ports", State.GOOD, "not tested: a client needs no open port")
         return
@@ -164,7 +165,7 @@ def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
                           f"find the process that uses it (`ss -lpn sport = :{port}`), or set gossipPort")  # fmt: skip
 
 
-def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
     lan_only_warnings = facts.daemon.lan_only_warnings if facts.daemon is not None else ()
     for message, hint in lan_only_warnings:
         yield Finding("endpoint", State.WARNING, message, hint)
@@ -185,7 +186,7 @@ def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("endpoint", State.GOOD, f"this node publishes {' and '.join(facts.addresses)}")
 
 
-def _clock(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_clock(facts: Facts, config: Config) -> Iterable[Finding]:
     hint = f"set it, if it is wrong; {NTP_ADVICE}"
     if facts.wall < facts.installed:
         yield Finding("clock", State.WRONG, "the clock is wrong: it shows a time before smeg-cli was installed", hint)
@@ -198,7 +199,7 @@ def _clock(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("clock", State.GOOD, "the kernel says that the clock is synchronised")
 
 
-def _mtu(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_mtu(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.link is None:
         yield Finding("mtu", State.UNKNOWN, "there is no default route to compare the MTU with")
         return
@@ -218,7 +219,7 @@ def _mtu(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("mtu", State.GOOD, message)
 
 
-def _routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.rules_removed:
         message = (
             "systemd-networkd removes the routing rules of smeg-node whenever it sets up an interface; smeg-node adds "
@@ -233,25 +234,24 @@ def _routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("routing", State.GOOD, "systemd-networkd is not set to remove the routing rules of smeg-node")
 
 
-def _dns(facts: Facts, config: Config) -> Iterable[Finding]:
+def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:
     for name, error in facts.lookup_errors.items():
         if error:
             hint = "correct the endpoint, or check the resolver in /etc/resolv.conf"
             yield Finding("dns", State.WRONG, f"cannot resolve {name}: {error}", hint)
     if facts.lookup_errors and not any(facts.lookup_errors.values()):
         yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.lookup_errors))}")
-    served = " and ".join(facts.daemon.dns_addresses) if facts.daemon is not None else ""
+    address = " and ".join(facts.daemon.dns_addresses) if facts.daemon is not None else ""
     if facts.resolver_error:
-        message = (
-            f"smeg-node serves DNS at {served}, but this host's resolver does not query it: {facts.resolver_error}"
-        )
+        message = f"smeg-node serves DNS at {address}, but this host's resolver does not query it: "
+        message += facts.resolver_error
         hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
         yield Finding("dns", State.WARNING, message, hint)
     elif facts.resolver_error is not None:
-        yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {served} for mesh names")
+        yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {address} for mesh names")
 
 
 CHECKS: tuple[Check, ...] = (
-    _daemon, _privileges, _wireguard, _ipv6, _forwarding, _ports, _endpoint, _clock, _mtu, _routing_rules, check_ports,
-    _dns,
+    _check_daemon, _check_privileges, _check_wireguard, _check_ipv6, _check_forwarding, _check_ports_bindable,
+    _check_endpoint, _check_clock, _check_mtu, _check_routing_rules, check_ports, _check_dns,
 )  # fmt: skip

@@ -31,10 +31,12 @@ class Finding(Struct, frozen=True):
 
 
 class DaemonFacts(Struct, frozen=True):
+    """What the running daemon reports about itself."""
+
     version: str
     gossip_port: int
     problems: tuple[tuple[str, str], ...] = ()
-    """Pairs of a message and a hint, like `notes`."""
+    """Each problem is a message and a hint, and so is each note."""
     notes: tuple[tuple[str, str], ...] = ()
     backends: frozenset[str] = frozenset()
     """The WireGuard backends in use. They are known to work, even if this process cannot detect them."""
@@ -92,7 +94,7 @@ class Firewall(Struct, frozen=True):
 
 
 class Facts(Struct, frozen=True):
-    """The facts about a host. A value is None or empty if it could not be determined."""
+    """What `doctor` has found out about this host. A value is None or empty if it could not be determined."""
 
     version: str
     """The version of smeg-cli."""
@@ -129,7 +131,6 @@ class Facts(Struct, frozen=True):
     """The interfaces that have `addresses`."""
     tests: tuple[MeshPortTest, ...] = ()
     firewalls: tuple[Firewall, ...] = ()
-    """The active firewalls."""
     rules_removed: bool = False
     """Whether systemd-networkd removes smeg-node's policy routing rules."""
     firewall_errors: tuple[str, ...] = ()

@@ -29,7 +29,7 @@ def lan_only_warning(mesh: str, members: Sequence[MemberRow], config: Config) ->
             f"no peer of {mesh} has a public IPv4 address, so outside the network of {private[0].host} the mesh works "
             "only over IPv6, and only if the router allows incoming IPv6 connections"
         )
-    return message, _hint(private[0], config)
+    return message, _port_forwarding_hint(private[0], config)
 
 
 def _is_reached_at_public_address(member: MemberRow) -> bool:
@@ -37,8 +37,8 @@ def _is_reached_at_public_address(member: MemberRow) -> bool:
     return any(may_be_public_ipv4(parse_endpoint(each).host) for each in endpoints)
 
 
-def _hint(tunnel: Endpoint, config: Config) -> str:
-    ports = in_words(inviter_ports(config.gossip_port, tunnel.port))
+def _port_forwarding_hint(wireguard: Endpoint, config: Config) -> str:
+    ports = in_words(inviter_ports(config.gossip_port, wireguard.port))
     return (
         f"to use the mesh from other networks, have the router forward {ports} to an always-on machine, and run "
         "`smeg-cli up --public-endpoint HOST` there, with the router's public address or name; or add a server that "

@@ -28,7 +28,7 @@ _NO_PORT_NEEDED = Finding(
 )
 
 
-class _Result(NamedTuple):
+class _ProbeResult(NamedTuple):
     port: Port | None
     """None for pings."""
     label: str
@@ -50,9 +50,9 @@ def own_ports(facts: Facts, config: Config) -> list[Port]:
 
 def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
     """This host's ports at which no member's probe has arrived. If no member responds at all, that is every port."""
-    if _nobody_answers(facts):
+    if _no_member_responds(facts):
         return set(own_ports(facts, config))
-    found = [each for test in facts.tests for each in _results(test, facts, config)]
+    found = [each for test in facts.tests for each in _probe_results(test, facts, config)]
     return {each.port for each in found if each.port is not None and each.missed and not each.reached}
 
 
@@ -62,7 +62,7 @@ def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
     if not any("tcp" in result or config.is_client for test in facts.tests for result in test.results):
         findings.append(_NO_PORT_NEEDED if _only_dials_out(facts, config) else _untested_finding(facts, config))
     elif all(finding.state is State.GOOD for finding in findings):
-        findings += _code_findings(facts, config)
+        findings += _invitation_port_findings(facts, config)
     yield from dict.fromkeys([*findings, *_outgoing_findings(facts)])
 
 
@@ -75,10 +75,10 @@ def commands_to_open(facts: Facts, config: Config) -> list[str]:
 
 def _blocking_firewalls(facts: Facts) -> list[Firewall]:
     """The firewalls that drop by default. If no member responds, all firewalls are suspect."""
-    return [firewall for firewall in facts.firewalls if firewall.drops_by_default or _nobody_answers(facts)]
+    return [firewall for firewall in facts.firewalls if firewall.drops_by_default or _no_member_responds(facts)]
 
 
-def _nobody_answers(facts: Facts) -> bool:
+def _no_member_responds(facts: Facts) -> bool:
     return any(test.unanswered for test in facts.tests) and not any(test.results for test in facts.tests)
 
 
@@ -103,7 +103,7 @@ def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
     return bool(missed) and (facts.daemon.is_client or missed == outside)
 
 
-def _results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_Result]:
+def _probe_results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_ProbeResult]:
     """The result for each probed port, and for pings through the mesh."""
     needs_ports = not config.is_client and not _needs_no_port(test, facts, config)
     ports = [("tcp", _gossip_port(facts, config)), ("udp", test.port)] if needs_ports else []
@@ -112,9 +112,9 @@ def _results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_Resu
         reached = [result["member"] for result in test.results if result.get(field) is True]
         missed = [result["member"] for result in test.results if result.get(field) is False]
         if reached or missed:
-            yield _Result(port, label, reached, missed)
+            yield _ProbeResult(port, label, reached, missed)
         elif doubtful := [result["member"] for result in test.results if result.get(field, False) is None]:
-            yield _Result(port, label, [], doubtful, is_doubtful=True)
+            yield _ProbeResult(port, label, [], doubtful, is_doubtful=True)
 
 
 def _gossip_port(facts: Facts, config: Config) -> int:
@@ -124,43 +124,43 @@ def _gossip_port(facts: Facts, config: Config) -> int:
 def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[Finding]:
     if _needs_no_port(test, facts, config):
         yield _NO_PORT_NEEDED
-    results = list(_results(test, facts, config))
+    results = list(_probe_results(test, facts, config))
     yield from (_missed_probe_finding(each, test.interface, facts, config) for each in results if each.missed)
     if good := [each.label for each in results if not each.missed]:
         members = with_and([result["member"] for result in test.results])
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
-    if old := [result["member"] for result in test.results if "ping" not in result]:
-        message = f"{with_and(old)} cannot test yet whether pings through {test.interface} get here"
+    if too_old := [result["member"] for result in test.results if "ping" not in result]:
+        message = f"{with_and(too_old)} cannot test yet whether pings through {test.interface} get here"
         yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
 
 
-def _missed_probe_finding(result: _Result, interface: str, facts: Facts, config: Config) -> Finding:
+def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, config: Config) -> Finding:
     port, label, reached, missed, is_doubtful = result
     is_client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
-    active = f"; active here: {with_and([each.name for each in facts.firewalls])}" if facts.firewalls else ""
+    firewalls_clause = f"; active here: {with_and([each.name for each in facts.firewalls])}" if facts.firewalls else ""
     message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
     message += f", but those from {with_and(reached)} did" if reached else ""
     hint = _how_to_open(facts, config, port, interface)
     if is_doubtful:
         message += f", but the network of {with_and(missed)} may block UDP"
-        state, hint = State.WARNING if active else State.UNKNOWN, f"if that network allows UDP: {hint}"
-    elif port is None and not active and facts.daemon is not None and facts.daemon.problems:
+        state, hint = State.WARNING if firewalls_clause else State.UNKNOWN, f"if that network allows UDP: {hint}"
+    elif port is None and not firewalls_clause and facts.daemon is not None and facts.daemon.problems:
         state = State.UNKNOWN  # Pings need a tunnel, and the daemon's problem may be why there is none.
     elif port is None or reached:
         state = State.WARNING
     else:
         message += ", so this node can only be a client" if is_client else ""
         state = State.WARNING if is_client else State.WRONG
-    return Finding("firewall", state, message + active, hint)
+    return Finding("firewall", state, message + firewalls_clause, hint)
 
 
 def _unreached_ports(facts: Facts, config: Config) -> list[Port]:
     """This host's ports that no probe has reached. Members never probe the ports for invitation codes."""
-    reached = {each.port for test in facts.tests for each in _results(test, facts, config) if each.reached}
+    reached = {each.port for test in facts.tests for each in _probe_results(test, facts, config) if each.reached}
     return [port for port in own_ports(facts, config) if port not in reached]
 
 
-def _code_findings(facts: Facts, config: Config) -> Iterator[Finding]:
+def _invitation_port_findings(facts: Facts, config: Config) -> Iterator[Finding]:
     """A closed port for invitation codes ("short codes") is not a fault, because tokens and `add` work without it."""
     if config.is_client or _only_dials_out(facts, config):
         return
@@ -218,15 +218,15 @@ def _outgoing_findings(facts: Facts) -> Iterator[Finding]:
 
 
 def _why_untested(facts: Facts) -> str:
-    old = sorted({name for test in facts.tests for name in test.too_old})
+    too_old = sorted({name for test in facts.tests for name in test.too_old})
     unanswered = sorted({name for test in facts.tests for name in test.unanswered})
     if unanswered:
         return f"{with_and(unanswered)} did not report whether packets arrive here"
-    if old:
-        return f"{with_and(old)} cannot test this host's ports until smegmesh is upgraded there"
+    if too_old:
+        return f"{with_and(too_old)} cannot test this host's ports until smegmesh is upgraded there"
     return "no other member could test this host's ports"
 
 
 def _with_commands(advice: str, commands: Iterable[str], names: Iterable[str]) -> str:
-    keep = [HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST]
-    return "; ".join([f"{advice} `{' && '.join(dict.fromkeys(commands))}`", *keep])
+    how_to_persist = [HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST]
+    return "; ".join([f"{advice} `{' && '.join(dict.fromkeys(commands))}`", *how_to_persist])

@@ -7,18 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-_ARGUMENTS = (
+_LOGGED_ARGUMENTS = (
     "mesh", "name", "node", "alias", "role", "prefixes", "exit", "tags", "revoke", "ephemeral", "uses", "expires",
     "spare", "undo", "with_guests", "dead_for", "use", "or_direct", "local_names", "for", "offer", "network", "site",
     "both_ways", "range", "on", "trial",
 )  # fmt: skip
-_FROM_ANSWER = {"node": "node_id", "version": "version", "address": "address"}
-"""The logged fields of a response, and their names in the log."""
+_LOGGED_RESPONSE_FIELDS = {"node": "node_id", "version": "version", "address": "address"}
+"""Maps each field to its name in the log."""
 
 
-def change_fields(command: str, arguments: Mapping[str, object], answer: Mapping[str, object]) -> dict[str, object]:
-    fields = {"command": command, **{name: arguments.get(name) for name in _ARGUMENTS}}
-    fields |= {logged: answer.get(name) for name, logged in _FROM_ANSWER.items()}
+def change_fields(command: str, arguments: Mapping[str, object], response: Mapping[str, object]) -> dict[str, object]:
+    fields = {"command": command, **{name: arguments.get(name) for name in _LOGGED_ARGUMENTS}}
+    fields |= {log_name: response.get(name) for name, log_name in _LOGGED_RESPONSE_FIELDS.items()}
     if command in ("invite", "cancel-token"):
-        fields["token_id"] = answer.get("id")
+        fields["token_id"] = response.get("id")
     return {name: value for name, value in fields.items() if value not in (None, "", [], ())}

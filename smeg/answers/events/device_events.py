@@ -16,40 +16,39 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
     old = view.facts.annexes
     if new is old:
         return
-    has_new_sightings = labelled(old, handshake_reports.LABEL) is not labelled(new, handshake_reports.LABEL)
+    has_new_handshakes = labelled(old, handshake_reports.LABEL) is not labelled(new, handshake_reports.LABEL)
     for peer in sorted({*labelled(old, LABEL), *labelled(new, LABEL)}):
-        if peer not in view.table or (old.get(peer) is new.get(peer) and not has_new_sightings):
+        if peer not in view.table or (old.get(peer) is new.get(peer) and not has_new_handshakes):
             continue
-        before, after = (
-            {device.name: device for device in published_devices(each.get(peer, {}))} for each in (old, new)
-        )
+        before, after = _devices_by_name(old, peer), _devices_by_name(new, peer)
         where = f"on {view.display_name(peer)}"
         for name in sorted(before.keys() - after.keys()):
             yield "device-removed", name, where
         for name, device in after.items():
-            if name not in before:
-                yield "device-added", name, where
-            elif device.wireguard != before[name].wireguard:
-                yield "device-renewed", name, where
-            elif (
-                (new_details := device.details)
-                and (old_details := before[name].details)
-                and new_details.disabled != old_details.disabled
-            ):
-                yield "device-disabled" if new_details.disabled else "device-enabled", name, where
-            # Skip devices that are new to this node: after joining, it also learns of first connections from long ago.
-            is_recent = name in before or peer == view.own
-            if (
-                is_recent
-                and not _handshake_peer(old, peer, device)
-                and (connected_to := _handshake_peer(new, peer, device))
-            ):
-                yield "device-connected", name, f"for the first time, to {view.display_name(connected_to)}"
+            if kind := _change_kind(before.get(name), device):
+                yield kind, name, where
+            # Skip other peers' new devices: after joining, this node also learns of first connections from long ago.
+            is_tracked = name in before or peer == view.own
+            if is_tracked and not _handshake_peer(old, peer, device) and (first := _handshake_peer(new, peer, device)):
+                yield "device-connected", name, f"for the first time, to {view.display_name(first)}"
+
+
+def _devices_by_name(annexes: Annexes, peer: NodeKey) -> dict[str, Device]:
+    return {device.name: device for device in published_devices(annexes.get(peer, {}))}
+
+
+def _change_kind(old: Device | None, new: Device) -> str | None:
+    if old is None:
+        return "device-added"
+    if new.wireguard != old.wireguard:
+        return "device-renewed"
+    if new.details and old.details and new.details.disabled != old.details.disabled:
+        return "device-disabled" if new.details.disabled else "device-enabled"
+    return None
 
 
 def _handshake_peer(annexes: Annexes, primary_peer: NodeKey, device: Device) -> NodeKey | None:
-    """The device's primary or backup peer, if that has ever reported a handshake with the device."""
+    """The device's primary or backup (`spare`) peer, if that peer has ever reported a handshake with the device."""
     peers = (primary_peer,) if device.details is None else (primary_peer, NodeKey(device.details.spare))
-    return next(
-        (peer for peer in peers if handshake_reports.published_report(annexes, peer, device.wireguard).at), None
-    )
+    with_handshake = (peer for peer in peers if handshake_reports.published_report(annexes, peer, device.wireguard).at)
+    return next(with_handshake, None)

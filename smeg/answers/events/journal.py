@@ -1,6 +1,6 @@
 """Derives the daemon's events by diffing each state snapshot against the previous one, and keeps them in a ring buffer.
 
-The journal gets each message just before the dashboard's `MeshView` does. Events have sequence numbers, and a client
+The journal gets each message just before the mesh's `MeshView` does. Events have sequence numbers, and a client
 asks for those from a number on, so the daemon keeps no state for its clients. A mesh's initial state causes no events.
 """
 
@@ -40,7 +40,8 @@ _KIND_BY_REASON: Mapping[str, str] = {
     "quarantined": "quarantined",
     "usurping": "usurping",
 }
-"""The kind of the event, by the reason why a node is no longer a member."""
+"""The event kind, by the reason why a node is no longer a member: `hidden` is an offline ephemeral member, `orphaned`
+an invalid certificate chain, and `usurping` the use of another member's keys."""
 
 
 class Event(Struct, frozen=True):
@@ -57,20 +58,20 @@ class Event(Struct, frozen=True):
 
 
 class Journal:
-    """`run` identifies this run of the daemon, for which the sequence numbers are valid. Every `wall` is Unix time."""
+    """The event log. Its sequence numbers are valid for the daemon process with the id `run`. `wall` is Unix time."""
 
     def __init__(self, run: str) -> None:
         self._run = run
         self._events: deque[tuple[int, Event]] = deque(maxlen=MAX_EVENTS)
         """Each event with its Unix time."""
-        self._next = 1
+        self._next_number = 1
         self.problems = ReportedProblems()
         self._isolation: dict[str, Problem] = {}
         """By mesh: the problem that was last recorded while this node reaches no member."""
 
     def update(self, message: Message, view: MeshView | None, wall: int) -> list[Event]:
         """Record and return the events that follow from a message. `view` is the mesh before this message."""
-        events = list(self._events_of(message, view))
+        events = list(self._derive_events(message, view))
         if isinstance(message, m.MeshStopped):
             self.problems.forget_mesh(message.mesh)
             self._isolation.pop(message.mesh, None)
@@ -92,7 +93,7 @@ class Journal:
         return events
 
     def record_isolation(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
-        """Record and return an event if the dialling of peers has a new result, or a member is heard again."""
+        """Record and return an event if this node is isolated for a new reason, or is no longer isolated."""
         events = []
         if not view.hears_nobody and view.id in self._isolation:
             solved = self._isolation.pop(view.id)
@@ -107,14 +108,14 @@ class Journal:
 
     def _add(self, events: Sequence[Event], wall: int) -> None:
         self._events.extend((wall, event) for event in events)
-        self._next += len(events)
+        self._next_number += len(events)
 
     def since(self, run: str, number: int | None, last: int, mesh: str) -> Events:
         """The events from `number` on, or the `last` events if `number` is None. If `run` is an earlier run, all events
         are returned. `mesh` filters by mesh name unless it is empty."""
-        first = self._next - len(self._events)
+        first = self._next_number - len(self._events)
         if number is None:
-            start = self._next - last
+            start = self._next_number - last
         elif run == self._run:
             start = number
         else:
@@ -134,9 +135,9 @@ class Journal:
             if number >= start and (not mesh or event.mesh in ("", mesh))
         ]
         missed = max(0, first - start) if number is not None else 0
-        return {"run": self._run, "next": self._next, "missed": missed, "events": rows}
+        return {"run": self._run, "next": self._next_number, "missed": missed, "events": rows}
 
-    def _events_of(self, message: Message, view: MeshView | None) -> Iterator[Event]:
+    def _derive_events(self, message: Message, view: MeshView | None) -> Iterator[Event]:
         match message:
             case m.MeshAnnounced() if view is None:
                 yield Event("mesh-known", message.name, text=f"the mesh is {message.state}")
@@ -171,18 +172,18 @@ def _device_events(annexes: Annexes, view: MeshView) -> Iterator[Event]:
 
 
 def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView) -> Iterator[Event]:
-    if new.members.ranks is not old.members.ranks:
-        moves = new.members.ranks.since(old.members.ranks)
+    if new.members.ranks is not old.members.ranks:  # A rank is a member's index among the sorted keys.
+        diff = new.members.ranks.since(old.members.ranks)
         reasons = dict(new.gone)
-        for rank in reversed(moves.gone):
+        for rank in reversed(diff.gone):
             key = old.members.ranks.keys[rank]
             kind = "quarantined" if key in new.quarantined else _KIND_BY_REASON.get(reasons.get(key, ""), "gone")
             yield _member_event(kind, old.members[key], view)
-        for rank in moves.come[:MAX_PER_CHANGE]:
+        for rank in diff.come[:MAX_PER_CHANGE]:
             member = new.members[new.members.ranks.keys[rank]]
             yield _member_event("joined", member, view, f"as {member.role.value}, {member.address}")
-        if len(moves.come) > MAX_PER_CHANGE:
-            yield Event("joined", view.name, text=f"{len(moves.come) - MAX_PER_CHANGE} more members")
+        if len(diff.come) > MAX_PER_CHANGE:
+            yield Event("joined", view.name, text=f"{len(diff.come) - MAX_PER_CHANGE} more members")
 
 
 def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshView) -> Iterator[Event]:
@@ -213,7 +214,7 @@ def _member_event(kind: str, member: Member, view: MeshView, text: str = "") -> 
 
 def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView) -> Iterator[Event]:
     """An event for each prefix whose next hops have changed."""
-    old_routes, new_routes = _by_prefix(old), _by_prefix(new)
+    old_routes, new_routes = _next_hops_by_prefix(old), _next_hops_by_prefix(new)
     changed = [
         prefix for prefix in sorted({*old_routes, *new_routes}) if old_routes.get(prefix) != new_routes.get(prefix)
     ]
@@ -228,7 +229,7 @@ def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView
         yield Event("route", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more routes have changed")
 
 
-def _by_prefix(routes: Iterable[Route]) -> dict[IPv6Network, tuple[NodeKey, ...]]:
+def _next_hops_by_prefix(routes: Iterable[Route]) -> dict[IPv6Network, tuple[NodeKey, ...]]:
     found: dict[IPv6Network, tuple[NodeKey, ...]] = {}
     for route in routes:
         found[route.prefix] = (*found.get(route.prefix, ()), route.via)

@@ -36,7 +36,7 @@ _DOT_SHAPES: Mapping[NodeKind, str] = {
     NodeKind.PREFIX: "note",
     NodeKind.SERVICE: "component",
 }
-_DOT_LINES: Mapping[EdgeKind, str] = {
+_DOT_EDGE_STYLES: Mapping[EdgeKind, str] = {
     EdgeKind.MEMBER: "dir=none",
     EdgeKind.RELAYED: 'style=dashed, tooltip="carried by"',
     EdgeKind.BRIDGE: "penwidth=2",
@@ -51,7 +51,7 @@ _MERMAID_SHAPES: Mapping[NodeKind, tuple[str, str]] = {
     NodeKind.PREFIX: ("[/", "/]"),
     NodeKind.SERVICE: ("{{", "}}"),
 }
-_MERMAID_LINES: Mapping[EdgeKind, str] = {
+_MERMAID_ARROWS: Mapping[EdgeKind, str] = {
     EdgeKind.MEMBER: "---",
     EdgeKind.RELAYED: "-.->",
     EdgeKind.BRIDGE: "==>",
@@ -65,12 +65,12 @@ def dot(graph: Graph) -> str:
     ids = _node_ids(graph)
     for key, node in graph.nodes.items():
         style = f", style={_dot_style(node)}" if _dot_style(node) else ""
-        label = "\\n".join(_dot_text(line) for line in _label_lines(node))
+        label = "\\n".join(_escape_dot(line) for line in _label_lines(node))
         attributes = f'shape={_DOT_SHAPES[node.kind]}, color="{_colour(node)}"{style}'
         lines.append(f'  {ids[key]} [label="{label}", {attributes}];')
     for edge in graph.edges.values():
-        label = f', label="{_dot_text(edge.label)}"' if edge.label else ""
-        lines.append(f"  {ids[edge.start]} -> {ids[edge.end]} [{_DOT_LINES[edge.kind]}{label}];")
+        label = f', label="{_escape_dot(edge.label)}"' if edge.label else ""
+        lines.append(f"  {ids[edge.start]} -> {ids[edge.end]} [{_DOT_EDGE_STYLES[edge.kind]}{label}];")
     return "\n".join([*lines, "}", ""])
 
 
@@ -78,12 +78,12 @@ def mermaid(graph: Graph) -> str:
     lines, ids, classes = ["flowchart LR"], _node_ids(graph), dict[str, list[str]]()
     for key, node in graph.nodes.items():
         before, after = _MERMAID_SHAPES[node.kind]
-        label = "<br/>".join(_mermaid_text(line) for line in _label_lines(node))
+        label = "<br/>".join(_escape_mermaid(line) for line in _label_lines(node))
         lines.append(f'  {ids[key]}{before}"{label}"{after}')
         classes.setdefault(_colour(node), []).append(ids[key])
     for edge in graph.edges.values():
-        label = f'|"{_mermaid_text(edge.label)}"|' if edge.label else ""
-        lines.append(f"  {ids[edge.start]} {_MERMAID_LINES[edge.kind]}{label} {ids[edge.end]}")
+        label = f'|"{_escape_mermaid(edge.label)}"|' if edge.label else ""
+        lines.append(f"  {ids[edge.start]} {_MERMAID_ARROWS[edge.kind]}{label} {ids[edge.end]}")
     for number, (colour, members) in enumerate(classes.items()):
         lines.append(f"  classDef c{number} stroke:{colour},stroke-width:2px")
         lines.append(f"  class {','.join(members)} c{number}")
@@ -96,7 +96,7 @@ def _node_ids(graph: Graph) -> dict[str, str]:
 
 
 def _label_lines(node: Node) -> list[str]:
-    """The lines of text in a node: its name, then its marks and its state."""
+    """The lines of text in a node: its name, then its marks (such as `leader`) and its state."""
     state = "offline" if node.state == "pruned" else node.state
     details = [*node.marks, *([state] if state not in ("", "alive", "online") else [])]
     return [node.label, *([f"({', '.join(details)})"] if details else [])]
@@ -118,11 +118,11 @@ def _printable(text: str) -> str:
     return line if len(line) <= MAX_LABEL else f"{line[: MAX_LABEL - 1]}…"
 
 
-def _dot_text(text: str) -> str:
+def _escape_dot(text: str) -> str:
     return _printable(text).replace("\\", "\\\\").replace('"', '\\"')
 
 
-def _mermaid_text(text: str) -> str:
+def _escape_mermaid(text: str) -> str:
     """Replace every character that is special in Mermaid or HTML by its entity code."""
     plain = " .,:/-_()"
     return "".join(each if each.isalnum() or each in plain else f"#{ord(each)};" for each in _printable(text))

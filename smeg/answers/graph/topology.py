@@ -16,7 +16,7 @@ from smeg.commands.members import DeviceRow, MemberRow
 from smeg.commands.routes import RouteRow
 from smeg.commands.values import MeshName
 
-_DEFAULT = "::/0"
+_DEFAULT_ROUTE = "::/0"
 
 
 class NodeKind(StrEnum):
@@ -89,17 +89,17 @@ def graph_of(
     routes: Iterable[RouteRow],
     devices: Iterable[DeviceRow] = (),
 ) -> Graph:
-    """`members` is by mesh id. `routes` covers all meshes. An older daemon may omit any field."""
+    """Build the graph. `members` is by mesh id, and `routes` covers all meshes. Older daemons may omit any field."""
     graph = Graph()
     mesh_keys: dict[str, str] = {}
-    meshes_of: dict[str, set[str]] = {}
+    meshes_by_member: dict[str, set[str]] = {}
     for mesh in meshes:
         mesh_id, name = str(mesh.get("id", "")), str(mesh.get("name", ""))
         mesh_keys.setdefault(name, graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name)))
         for row in members.get(mesh_id, ()):
             key = _add_member(graph, row, f"mesh {mesh_id}")
-            meshes_of.setdefault(key, set()).add(mesh_id)
-    for key, found in meshes_of.items():
+            meshes_by_member.setdefault(key, set()).add(mesh_id)
+    for key, found in meshes_by_member.items():
         if len(found) > 1:
             graph.mark(key, "bridge")
     for device in devices:
@@ -129,18 +129,17 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
     else:
         graph.add_edge(mesh, key, EdgeKind.MEMBER)
     services = row.get("services")
-    if isinstance(services, list):
-        for service in services:
-            if isinstance(service, dict):
-                title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
-                service_key = graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title))
-                graph.add_edge(key, service_key, EdgeKind.ADVERTISEMENTS)
+    for service in services if isinstance(services, list) else ():
+        if isinstance(service, dict):
+            title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
+            service_key = graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title))
+            graph.add_edge(key, service_key, EdgeKind.ADVERTISEMENTS)
     return key
 
 
 def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> None:
     """Add the bridges of one route, from mesh to mesh, and the prefix that the last hop advertises."""
-    meshes, bridges = _texts(route.get("path")), _texts(route.get("bridges"))
+    meshes, bridges = _strings(route.get("path")), _strings(route.get("bridges"))
     if not meshes or not bridges:
         return
     prefix = str(route.get("prefix", ""))
@@ -157,9 +156,9 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
             if (current_mesh, key, EdgeKind.MEMBER) not in graph.edges:
                 graph.add_edge(key, current_mesh, EdgeKind.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")
         else:
-            if prefix == _DEFAULT:
+            if prefix == _DEFAULT_ROUTE:
                 graph.mark(key, "exit")
-            label = "everything else" if prefix == _DEFAULT else prefix
+            label = "everything else" if prefix == _DEFAULT_ROUTE else prefix
             graph.add_edge(key, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISEMENTS)
 
 
@@ -167,5 +166,5 @@ def _add_remote_mesh(graph: Graph, name: str) -> str:
     return graph.add(Node(f"distant {name}", NodeKind.REMOTE_MESH, name))
 
 
-def _texts(value: Any) -> list[str]:
+def _strings(value: Any) -> list[str]:
     return [str(item) for item in value] if isinstance(value, list) else []

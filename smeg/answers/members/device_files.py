@@ -24,7 +24,7 @@ from smeg.model.devices.networks import Network, disjoint_from, is_within, merge
 from smeg.model.devices.numbers import why_without_ipv4
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
-_FROM_EXPORT = "its file is from `export --static`, and may lack DNS and newer subnets"
+_EXPORTED_FILE_REASON = "its file is from `export --static`, and may lack DNS and newer subnets"
 
 
 class DeviceFiles:
@@ -46,11 +46,11 @@ class DeviceFiles:
             "mtu": plan.mtu,
             "domain": self._domain,
             "ipv4_network": str(view.facts.network),
-            "networks": _texts({*self._always_routed(self._own), *self._unmapped_subnets}),
-            "without_range": _texts(self._unmapped_subnets),
-            "shared_here": _texts((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),
-            "shared_elsewhere": _texts(view.routes.beyond if view.routes is not None else ()),
-            "private_ipv6": _texts(self._private_ipv6()),
+            "networks": _sorted_strings({*self._always_routed(self._own), *self._unmapped_subnets}),
+            "without_range": _sorted_strings(self._unmapped_subnets),
+            "shared_here": _sorted_strings((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),
+            "shared_elsewhere": _sorted_strings(view.routes.beyond if view.routes is not None else ()),
+            "private_ipv6": _sorted_strings(self._private_ipv6()),
             "port": plan.listen_port,
         }
 
@@ -58,7 +58,7 @@ class DeviceFiles:
         """The reasons why a device needs a new file. `peer` is the peer that added the device."""
         details = device.details
         if details is None:
-            return [_FROM_EXPORT]
+            return [_EXPORTED_FILE_REASON]
         ipv4_problem = "" if has_ipv4 else why_without_ipv4(self._view.facts.network, device)
         others = () if details.file is None else self._changes_since_issue(peer, details, details.file)
         return [ipv4_problem, *others] if ipv4_problem else list(others)
@@ -71,13 +71,13 @@ class DeviceFiles:
             yield f"its file has no route to {', '.join(map(str, missing))}"
         if not options.endpoint:
             yield from self._endpoint_change(peer, file.endpoint)
-        if spare := NodeKey(details.spare):  # The backup peer, for which the device has a second file.
-            if spare not in view.table:
+        if backup_peer := NodeKey(details.spare):  # The device has a second file for this peer.
+            if backup_peer not in view.table:
                 yield "its spare peer is no longer a member"
                 return
-            if str(view.table[spare].address) != file.spare_address:
-                yield f"its spare peer {view.display_name(spare)} has another key"
-            yield from self._endpoint_change(spare, file.spare_endpoint)
+            if str(view.table[backup_peer].address) != file.spare_address:
+                yield f"its spare peer {view.display_name(backup_peer)} has another key"
+            yield from self._endpoint_change(backup_peer, file.spare_endpoint)
 
     def _endpoint_change(self, peer: NodeKey, endpoint: str) -> Iterator[str]:
         member = self._view.table.get(peer)
@@ -106,6 +106,7 @@ class DeviceFiles:
         return [*routed, *(prefix for shared in self._ipv6_shares.values() for prefix in shared)]
 
     def _private_ipv6(self) -> list[Network]:
+        """The parts of fd00::/8 that are in use: this mesh, bridged meshes and shared subnets."""
         view = self._view
         advertised = view.advertisements.advertisements if view.advertisements is not None else ()
         used = (overlay_prefix(view.id), *self._ipv6_prefixes(self._own), *advertised)
@@ -127,5 +128,5 @@ class DeviceFiles:
         return {key: found for key in view.facts.annexes if key in view.table and (found := ipv6_shares(view, key))}
 
 
-def _texts(networks: Iterable[Network]) -> list[str]:
+def _sorted_strings(networks: Iterable[Network]) -> list[str]:
     return sorted(map(str, networks))

@@ -1,6 +1,7 @@
 """Builds the rows of `members`, `device list` and `list-meshes`. `smeg/commands/` documents their fields.
 
-A device has a primary peer (`primary_peer`), and may have a backup peer (`spare`). Every `wall` is Unix time.
+In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `warm` is a client's standby relay, and
+`rights` are a member's permissions. `own` is this node, and `wall` is Unix time.
 """
 
 from __future__ import annotations
@@ -122,7 +123,7 @@ def member_rows(
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
             "rights": grant_as_json(certified.grant),
-            **_traffic(view.peer_stats.get(certified.wireguard)),
+            **_traffic_fields(view.peer_stats.get(certified.wireguard)),
             **paths.fields(key),
             **_advertisement_fields(view, key, facts.shares.get(key, ())),
             "tags": sorted(facts.settings.tags_of(member)) if key in view.table else [],
@@ -153,7 +154,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "via": view.display_name(peer),
             "peer": node_id(peer),
             "first_peer": view.display_name(device.primary_peer or peer),
-            "spare": view.display_name(spare) if (spare := backup_peer_of(device, view.table)) else None,
+            "spare": view.display_name(backup) if (backup := backup_peer_of(device, view.table)) else None,
             "disabled": (is_disabled := device.details is not None and device.details.disabled),
             "connected": not is_disabled and _is_connected(view, peer, device.wireguard),
             "last_connected": (last_connected := _last_connected(view, peer, device, wall)),
@@ -164,7 +165,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "added_here": (device.primary_peer or peer) == own,
             "uses_exit": device.details is not None and device.details.exit,
             "outdated": files.stale_reasons(device.primary_peer or peer, device, has_ipv4=address in ipv4),
-            **_traffic(view.peer_stats.get(device.wireguard)),
+            **_traffic_fields(view.peer_stats.get(device.wireguard)),
         }
         for address, (peer, device) in facts.devices.items()
     ]
@@ -179,16 +180,16 @@ def _device_presence(view: MeshView, peer: NodeKey, device: Device) -> Presence:
         return "disabled"
     if peer in view.pruned:
         return "offline"
-    is_older = peer not in view.table or view.table[peer].record.protocol < Since.DEVICE_STATUS
-    if is_older or view.state_of(peer) == "unknown":
+    is_too_old = peer not in view.table or view.table[peer].record.protocol < Since.DEVICE_STATUS
+    if is_too_old or view.state_of(peer) == "unknown":
         return "unknown"
     return "online" if _is_connected(view, peer, device.wireguard) else "offline"
 
 
 def _device_last_seen(view: MeshView, peer: NodeKey, device: Device, last_connected: int | None) -> int | None:
     """A device that was connected when its peer went offline was last seen together with the peer."""
-    is_peer_silent = view.state_of(peer) in ("pruned", "unknown")
-    if is_peer_silent and published_report(view.facts.annexes, peer, device.wireguard).connected:
+    is_peer_offline = view.state_of(peer) in ("pruned", "unknown")
+    if is_peer_offline and published_report(view.facts.annexes, peer, device.wireguard).connected:
         return view.last_seen(peer)
     return last_connected
 
@@ -205,8 +206,8 @@ def _device_state(
     view: MeshView, own: NodeKey, peer: NodeKey, wireguard: bytes
 ) -> Literal[MemberState, "never-connected"]:
     """Only the peer that serves a device knows whether the device has ever connected."""
-    state, handshake = view.state_of(peer), view.peer_stats.get(wireguard)
-    if state != "alive" or (handshake is not None and handshake.age is not None):
+    state, stats = view.state_of(peer), view.peer_stats.get(wireguard)
+    if state != "alive" or (stats is not None and stats.age is not None):
         return state
     return "never-connected" if peer == own else "unknown"
 
@@ -242,10 +243,10 @@ def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, w
     return found
 
 
-def _traffic(handshake: PeerStats | None) -> Traffic:
-    if handshake is None:
+def _traffic_fields(stats: PeerStats | None) -> Traffic:
+    if stats is None:
         return {"handshake_age": None, "received": 0, "sent": 0}
-    traffic: Traffic = {"handshake_age": handshake.age, "received": handshake.received, "sent": handshake.sent}
-    if handshake.age is not None and handshake.endpoint is not None:
-        traffic["last_endpoint"] = str(handshake.endpoint)
+    traffic: Traffic = {"handshake_age": stats.age, "received": stats.received, "sent": stats.sent}
+    if stats.age is not None and stats.endpoint is not None:
+        traffic["last_endpoint"] = str(stats.endpoint)
     return traffic

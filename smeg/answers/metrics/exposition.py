@@ -13,7 +13,7 @@ from typing import Literal, TypeAlias
 from msgspec import Struct, field
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-_ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
+_LABEL_ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 
 class Family(Struct, frozen=True):
@@ -48,34 +48,34 @@ Samples: TypeAlias = "float | Histogram | Mapping[str, Samples] | None"
 
 def exposition(family: Family, samples: Samples) -> str:
     """The text for one metric. Empty if it has no sample."""
-    lines = list(_lines(family, samples, ()))
-    head = [f"# HELP {family.name} {_help(family.meaning)}", f"# TYPE {family.name} {family.kind}"]
+    lines = list(_sample_lines(family, samples, ()))
+    head = [f"# HELP {family.name} {_escape_help(family.meaning)}", f"# TYPE {family.name} {family.kind}"]
     return "\n".join([*head, *lines, ""]) if lines else ""
 
 
-def _lines(family: Family, samples: Samples, label_values: tuple[str, ...]) -> Iterator[str]:
+def _sample_lines(family: Family, samples: Samples, label_values: tuple[str, ...]) -> Iterator[str]:
     if isinstance(samples, Mapping):
         for value in sorted(samples):
-            yield from _lines(family, samples[value], (*label_values, value))
+            yield from _sample_lines(family, samples[value], (*label_values, value))
     elif samples is not None:
         name, labels = family.name, list(zip(family.labels, label_values, strict=True))
         if isinstance(samples, Histogram):
             yield from _histogram_lines(name, samples, labels)
         else:
-            yield f"{name}{_braces(labels)} {int(samples) if isinstance(samples, bool) else samples!r}"
+            yield f"{name}{_label_set(labels)} {int(samples) if isinstance(samples, bool) else samples!r}"
 
 
 def _histogram_lines(name: str, histogram: Histogram, labels: list[tuple[str, str]]) -> Iterator[str]:
-    for bound, below in zip((*map(repr, histogram.bounds), "+Inf"), accumulate(histogram.counts), strict=True):
-        yield f"{name}_bucket{_braces([*labels, ('le', bound)])} {below}"
-    yield f"{name}_sum{_braces(labels)} {histogram.total!r}"
-    yield f"{name}_count{_braces(labels)} {sum(histogram.counts)}"
+    for bound, cumulative in zip((*map(repr, histogram.bounds), "+Inf"), accumulate(histogram.counts), strict=True):
+        yield f"{name}_bucket{_label_set([*labels, ('le', bound)])} {cumulative}"
+    yield f"{name}_sum{_label_set(labels)} {histogram.total!r}"
+    yield f"{name}_count{_label_set(labels)} {sum(histogram.counts)}"
 
 
-def _braces(labels: Iterable[tuple[str, str]]) -> str:
-    inside = ",".join(f'{name}="{value.translate(_ESCAPES)}"' for name, value in labels)
+def _label_set(labels: Iterable[tuple[str, str]]) -> str:
+    inside = ",".join(f'{name}="{value.translate(_LABEL_ESCAPES)}"' for name, value in labels)
     return f"{{{inside}}}" if inside else ""
 
 
-def _help(text: str) -> str:
+def _escape_help(text: str) -> str:
     return text.replace("\\", r"\\").replace("\n", r"\n")

@@ -45,7 +45,7 @@ DROPPED = (
     "late", "member-rate", "no-answer", "no-connection", "no-user-id", "queue-full", "receiver-rate", "server-channel",
     "stranger", "too-large", "tunnel", "wrong-parts",
 )  # fmt: skip
-"""The reasons for which messages are dropped."""
+"""Why the gossip transport drops messages. These label values are released, and their counters start at 0."""
 _CHANNELS = tuple(channel.name.lower() for channel in m.Channel)
 _MESH = ("mesh",)
 
@@ -139,7 +139,7 @@ class Readings(Struct, frozen=True):
         return self.by_mesh(lambda view: read(self.counters.meshes[view.id]))
 
 
-def _members(view: MeshView) -> Samples:
+def _members_by_role_and_state(view: MeshView) -> Samples:
     counts: dict[str, Counter[str]] = {}
     for member, state in view.member_states():
         counts.setdefault(member.role.value, Counter())[state] += 1
@@ -148,17 +148,17 @@ def _members(view: MeshView) -> Samples:
 
 def _by_channel(daemon: Readings, unit: str) -> Samples:
     """`unit` is `messages` or `bytes`."""
-    return {direction: _with_prefix(daemon, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
+    return {direction: _gossip_counters(daemon, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
 
 
-def _with_prefix(daemon: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
+def _gossip_counters(daemon: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
     """The transport's counters that have this prefix, by the rest of their names. Those in `expected` default to 0."""
     found = {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
     return dict.fromkeys(expected, 0) | found
 
 
-def _dropped(daemon: Readings) -> Samples:
-    counts = sorted(_with_prefix(daemon, "dropped-", DROPPED).items())
+def _drops_by_reason(daemon: Readings) -> Samples:
+    counts = sorted(_gossip_counters(daemon, "dropped-", DROPPED).items())
     other = sum(count for _, count in counts[MAX_LABEL_VALUES:])
     return {**dict(counts[:MAX_LABEL_VALUES]), "other": other or None}
 
@@ -203,7 +203,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.by_mesh(lambda view: {view.state: 1}),
     Family("smegmesh_members", "gauge", "Members by role (peer, client) and by their state as this node sees it "
            "(alive, daemon-down, pruned, quarantined, unknown).", labels=("mesh", "role", "state")):
-        lambda daemon: daemon.by_mesh(_members),
+        lambda daemon: daemon.by_mesh(_members_by_role_and_state),
     Family("smegmesh_member_paths", "gauge", "Live members by their path: direct, relay, tcp, none.",
            labels=("mesh", "path")):
         lambda daemon: daemon.by_mesh(lambda view: PathReport(view, daemon.node).count_by_kind()),
@@ -225,7 +225,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: _by_channel(daemon, "bytes"),
     Family("smegmesh_messages_dropped_total", "counter", "Messages from other nodes that this node dropped, by reason.",
            labels=("reason",)):
-        _dropped,
+        _drops_by_reason,
     Family("smegmesh_connections", "gauge", "Connections between nodes: in, opened by others; out, opened by this "
            "node.", labels=("direction",)):
         lambda daemon: {direction: daemon.gossip.get(f"connections-{direction}") for direction in ("in", "out")},
@@ -233,7 +233,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.gossip.get("connections-cut", 0),
     Family("smegmesh_connection_handshakes_total", "counter", "Handshakes of gossip connections, by result.",
            labels=("verdict",)):
-        lambda daemon: _with_prefix(daemon, "handshakes-", ("allow", "broken", "deny", "later")),
+        lambda daemon: _gossip_counters(daemon, "handshakes-", ("allow", "broken", "deny", "later")),
     Family("smegmesh_queue_messages", "gauge", "Messages waiting in an actor's queue.", labels=("actor",)):
         lambda daemon: {actor: queue.waiting for actor, queue in daemon.queues.items()},
     Family("smegmesh_queue_dropped_total", "counter", "Messages that an actor's full queue refused.",

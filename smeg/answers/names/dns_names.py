@@ -25,7 +25,7 @@ class DnsNames(Struct, frozen=True):
     def at(self, address: IPv6Address) -> DnsName:
         """The `dns_name` field for the row of the machine with this address. Empty if it has no such name."""
         for zone, view in self.views_by_zone.items():
-            if label := _label(view, address):
+            if label := _unique_label(view, address):
                 return {"dns_name": f"{label}.{zone}"}
         return {}
 
@@ -34,25 +34,25 @@ NO_NAMES = DnsNames({})
 
 
 def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameServices) -> DnsNames:
-    """Bring the `name_index` of each resolvable mesh up to date. `suffix` is this host's `dnsZone`."""
+    """Find the meshes whose zones resolve on this host, and update their `name_index`. `suffix` is `dnsZone`."""
     names = [view.name for view in views]
     # A zone name that two meshes share resolves to neither.
     zones = {f"{view.name}.{suffix}": view for view in views if names.count(view.name) == 1}
-    resolved = {zone: view for zone, view in zones.items() if _is_resolved(zone, services)}
-    for view in resolved.values():
+    resolvable = {zone: view for zone, view in zones.items() if _resolves_on_this_host(zone, services)}
+    for view in resolvable.values():
         view.name_index.set_members(view.table)
         view.name_index.set_pruned(view.pruned)
         view.name_index.devices.replace_all(view.facts.devices)
         view.name_index.dns_records = view.facts.settings.dns_records.labels
-    return DnsNames(resolved)
+    return DnsNames(resolvable)
 
 
-def _is_resolved(zone: str, services: NameServices) -> bool:
+def _resolves_on_this_host(zone: str, services: NameServices) -> bool:
     checks = (report.checks for report in services.values() if report is not None and report.checks)
     return any(each.get(closest(zone, each) or "") is CheckResult.FOUND for each in checks)
 
 
-def _label(view: MeshView, address: IPv6Address) -> str | None:
+def _unique_label(view: MeshView, address: IPv6Address) -> str | None:
     if (key := view.table.at(address)) is not None:
         record = view.table[key].record
         return _first_unique_label(view, key, (record.name, record.profile.alias))

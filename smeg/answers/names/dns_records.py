@@ -34,7 +34,7 @@ from smeg.problems.names import (
 
 NameServices = Mapping[str, DnsRecordsApplied | None]
 """The actors that serve names on this host, `hosts` (/etc/hosts) and `dns`, each with its last report."""
-_FAILURES = {
+_LOOKUP_FAILURES = {
     CheckResult.WITHOUT_FILES: ("the line `hosts` in /etc/nsswitch.conf lacks `files`", "files"),
     CheckResult.WITHOUT_DNS: ("the line `hosts` in /etc/nsswitch.conf lacks `dns`", "dns"),
     CheckResult.NOT_ASKED: ("its resolver does not query smeg-node", DEFAULT_REMEDY),
@@ -46,7 +46,7 @@ _FAILURES = {
 
 
 class NamesReport:
-    """`zone` is this host's `dnsZone`. `is_applied`: all `services` use the current set of accepted domains."""
+    """The DNS records of one mesh. `zone` is `dnsZone`. `is_applied`: all `services` use the accepted domains."""
 
     def __init__(
         self,
@@ -72,8 +72,8 @@ class NamesReport:
         undecided = {label for report in self._services.values() if report is not None for label in report.undecided}
         return {
             "mesh": view.reference,
-            "names": [self.row(name) for name in self._records.by_key.values()],
-            "accepted": self._accepted(),
+            "names": [self.row(record) for record in self._records.by_key.values()],
+            "accepted": self._accepted_domains(),
             "applied": self._is_applied,
             "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._records.labels.keys()),
             "older_members": sorted(each.name for each in member_records if each.protocol < Since.DNS_RECORDS),
@@ -82,19 +82,19 @@ class NamesReport:
         }
 
     def notes(self) -> Iterator[Problem]:
-        view, states = self._view, {name: self._state(name) for name in self._records.by_key.values()}
+        view, states = self._view, {record: self._state(record) for record in self._records.by_key.values()}
         if not view.facts.settings.merged_names.is_complete:
             yield DNS_RECORDS_UNREADABLE.problem(
                 f"an admin of {view.name} has signed DNS records that this node cannot read"
             )
-        if waiting := outermost(name.base for name, state in states.items() if state == "not-accepted"):
-            message = f"{view.name} has DNS records in {first_few(waiting)}, which this host has not accepted"
-            yield DOMAIN_NOT_ACCEPTED.problem(message, mesh=view.name, domain=waiting[0])
-        if missed := [full_name(name.key, self._zone) for name, state in states.items() if state == "needs-dns"]:
+        if unaccepted := outermost(record.base for record, state in states.items() if state == "not-accepted"):
+            message = f"{view.name} has DNS records in {first_few(unaccepted)}, which this host has not accepted"
+            yield DOMAIN_NOT_ACCEPTED.problem(message, mesh=view.name, domain=unaccepted[0])
+        if missed := [full_name(record.key, self._zone) for record, state in states.items() if state == "needs-dns"]:
             reason = "its hosts file gets only exact names with private addresses"
             yield NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, because {reason}")
-        yield from self._not_found_notes([name for name, state in states.items() if state == "not-found"])
-        if self._lacks_upstream and (accepted := self._accepted()):
+        yield from self._not_found_notes([record for record, state in states.items() if state == "not-found"])
+        if self._lacks_upstream and (accepted := self._accepted_domains()):
             yield UPSTREAM_UNKNOWN.problem(
                 f"public names in {first_few(accepted)} will fail once this host's resolver sends them to smeg-node, "
                 "which knows no upstream DNS server"
@@ -105,35 +105,35 @@ class NamesReport:
                     message = f"{label}.{self._zone} does not resolve to this node, because a DNS record overrides it"
                     yield NAME_SHADOWED_BY_RECORD.problem(message)
 
-    def _accepted(self) -> list[str]:
+    def _accepted_domains(self) -> list[str]:
         return sorted(domain for domain, mesh in self._external_domains.accepted.items() if mesh == self._view.id)
 
-    def _not_found_notes(self, names: list[DnsRecord]) -> Iterator[Problem]:
+    def _not_found_notes(self, records: list[DnsRecord]) -> Iterator[Problem]:
         """One note for each kind of failure."""
         missed: dict[CheckResult, list[str]] = {}
-        zone_result = _best([_domain_result(report, self._zone) for report in self._services.values()])
-        if zone_result in _FAILURES:
+        zone_result = _combine_results([_domain_result(report, self._zone) for report in self._services.values()])
+        if zone_result in _LOOKUP_FAILURES:
             missed[zone_result] = []
-            names = [name for name in names if name.is_outside]  # The zone's note covers the others.
-        for name in names:
-            if (result := self._lookup_result(name)) is not None:
-                missed.setdefault(result, []).append(full_name(name.key, self._zone))
+            records = [record for record in records if record.is_outside]  # The zone's note covers the others.
+        for record in records:
+            if (result := self._lookup_result(record)) is not None:
+                missed.setdefault(result, []).append(full_name(record.key, self._zone))
         for result, full_names in missed.items():
             subjects = [f"the names in {self._zone}"] if result is zone_result else []
             subjects += [first_few(full_names)] if full_names else []
-            cause, remedy = _FAILURES[result]
+            cause, remedy = _LOOKUP_FAILURES[result]
             yield NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {cause}", remedy)
 
-    def row(self, name: DnsRecord) -> NameRow:
-        target = name.target
+    def row(self, record: DnsRecord) -> NameRow:
+        target = record.target
         return {
-            "name": full_name(name.key, self._zone),
-            "forwarded": name.is_forwarded,
+            "name": full_name(record.key, self._zone),
+            "forwarded": record.is_forwarded,
             "target": str(target.address) if isinstance(target, SubnetHost) else self._view.display_name(target),
             "node": None if isinstance(target, SubnetHost) else node_id(target),
-            "site": target.site if isinstance(target, SubnetHost) else name.forwarding.site or None,
-            "servers": [each.text(self._view.display_name) for each in name.servers] if name.is_forwarded else [],
-            "state": self._state(name),
+            "site": target.site if isinstance(target, SubnetHost) else record.forwarding.site or None,
+            "servers": [each.text(self._view.display_name) for each in record.servers] if record.is_forwarded else [],
+            "state": self._state(record),
         }
 
     def _exists(self, target: NodeKey | SubnetHost) -> bool:
@@ -141,35 +141,35 @@ class NamesReport:
             return self._view.facts.sites.address_of(target) is not None
         return target in self._view.table
 
-    def _state(self, name: DnsRecord) -> NameState:
-        if not any(self._exists(each.host) for each in name.servers):
+    def _state(self, record: DnsRecord) -> NameState:
+        if not any(self._exists(each.host) for each in record.servers):
             return "no-target"
-        if name.is_outside and self._external_domains.mesh_of(name.base) != self._view.id:
+        if record.is_outside and self._external_domains.mesh_of(record.base) != self._view.id:
             return "not-accepted"
-        if name.is_outside and name.is_exact and self._external_domains.is_endpoint(name.base):
+        if record.is_outside and record.is_exact and self._external_domains.is_endpoint(record.base):
             return "endpoint"
         if not self._services:
             return "not-served"
-        if "dns" not in self._services and not self._fits_hosts_file(name):
+        if "dns" not in self._services and not self._fits_hosts_file(record):
             return "needs-dns"
-        result = self._lookup_result(name)
+        result = self._lookup_result(record)
         if result is None:
             return "unchecked"
         return "active" if result is CheckResult.FOUND else "not-found"
 
-    def _fits_hosts_file(self, name: DnsRecord) -> bool:
-        address = self._view.facts.sites.address_of(name.target) if isinstance(name.target, SubnetHost) else None
-        return name.is_exact and (address is None or may_be_written(address))
+    def _fits_hosts_file(self, record: DnsRecord) -> bool:
+        address = self._view.facts.sites.address_of(record.target) if isinstance(record.target, SubnetHost) else None
+        return record.is_exact and (address is None or may_be_written(address))
 
-    def _lookup_result(self, name: DnsRecord) -> CheckResult | None:
+    def _lookup_result(self, record: DnsRecord) -> CheckResult | None:
         """The result of the test lookup through this host's resolver. None while it is pending."""
         results = []
         for source, report in self._services.items():
-            if source == "dns" or self._fits_hosts_file(name):
-                is_in_force = report is not None and (self._view.id, name) in report.given
-                domain = name.base if source == "dns" and name.is_outside else self._zone
+            if source == "dns" or self._fits_hosts_file(record):
+                is_in_force = report is not None and (self._view.id, record) in report.given
+                domain = record.base if source == "dns" and record.is_outside else self._zone
                 results.append(_domain_result(report, domain) if is_in_force else None)
-        return _best(results)
+        return _combine_results(results)
 
 
 def _domain_result(report: DnsRecordsApplied | None, name: str) -> CheckResult | None:
@@ -179,7 +179,7 @@ def _domain_result(report: DnsRecordsApplied | None, name: str) -> CheckResult |
     return CheckResult.FOUND if report.checks is None else report.checks.get(closest(name, report.checks) or "")
 
 
-def _best(results: list[CheckResult | None]) -> CheckResult | None:
+def _combine_results(results: list[CheckResult | None]) -> CheckResult | None:
     """Success if any service succeeds, and a failure only if all have failed."""
     if CheckResult.FOUND in results:
         return CheckResult.FOUND

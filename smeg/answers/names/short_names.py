@@ -24,9 +24,9 @@ _REASONS = {
 }
 
 
-def clashes_of_others(decided: ShortNamesDecided | None, own_name: str) -> list[ShortNameClash]:
+def clashes_of_others(decisions: ShortNamesDecided | None, own_name: str) -> list[ShortNameClash]:
     """The clashes, except for this node's own name, which resolves to this host anyway."""
-    return [clash for clash in decided.clashes if clash.label != own_name] if decided is not None else []
+    return [clash for clash in decisions.clashes if clash.label != own_name] if decisions is not None else []
 
 
 def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
@@ -34,28 +34,28 @@ def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
     return sorted(clash.long for clash in clashes if clash.owner is not ShortNameOwner.MEMBER)
 
 
-def short_name_notes(decided: ShortNamesDecided | None, own_name: str) -> list[Problem]:
-    clashes = clashes_of_others(decided, own_name)
+def short_name_notes(decisions: ShortNamesDecided | None, own_name: str) -> list[Problem]:
+    clashes = clashes_of_others(decisions, own_name)
     by_owner = {owner: [clash for clash in clashes if clash.owner is owner] for owner in ShortNameOwner}
-    notes = [_note(owner, found) for owner, found in by_owner.items() if found]
-    if decided is not None and decided.unsaved is not None:
+    notes = [_clash_note(owner, found) for owner, found in by_owner.items() if found]
+    if decisions is not None and decisions.unsaved is not None:
         effect = "short names may resolve differently after a restart"
-        notes.append(SHORT_NAMES_UNSAVED.caused_by(decided.unsaved, effect))
+        notes.append(SHORT_NAMES_UNSAVED.caused_by(decisions.unsaved, effect))
     return notes
 
 
-def unserved_short_names(decided: ShortNamesDecided | None, services: NameServices) -> Iterator[Problem]:
+def unserved_short_names(decisions: ShortNamesDecided | None, services: NameServices) -> Iterator[Problem]:
     """A note if FQDNs resolve through the daemon, but nothing serves short names."""
     dns = services.get("dns")
     resolves_fqdns = dns is not None and CheckResult.FOUND in (dns.checks or {}).values()
-    if resolves_fqdns and decided is None and "hosts" not in services:
+    if resolves_fqdns and decisions is None and "hosts" not in services:
         yield SHORT_NAMES_UNSERVED.problem(
             "short names do not resolve on this host: they need a hosts file, or a systemd-resolved that smeg-node "
             "has configured"
         )
 
 
-def _note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> Problem:
+def _clash_note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> Problem:
     labels = {clash.label for clash in clashes}
     s, does, leads, it = ("s", "do", "lead", "them") if len(labels) > 1 else ("", "does", "leads", "it")
     subject = f"the short name{s} {first_few(labels)}"

@@ -55,18 +55,17 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
-    moved = f"they only know this node's old address, {with_and(lost)}"
+    stale_address_clause = f"they only know this node's old address, {with_and(lost)}"
     if not peers:
-        message = (
-            f"no member of {view.name} answers, and {moved if lost else 'this node accepts no incoming connections'}"
-        )
+        cause = stale_address_clause if lost else "this node accepts no incoming connections"
+        message = f"no member of {view.name} answers, and {cause}"
         return [NO_PEER.problem(message, "moved" if lost else "not_dialled")]
     dialled = sorted((each for each in view.dialled if each.peer in table), key=_result_rank)
-    tried = _describe_attempts(view, dialled) or first_few(map(view.display_name, peers))
-    message = f"no peer of {view.name} answers: {tried}" + (f"; {moved}" if lost else "")
+    attempts = _describe_attempts(view, dialled) or first_few(map(view.display_name, peers))
+    message = f"no peer of {view.name} answers: {attempts}" + (f"; {stale_address_clause}" if lost else "")
     if not dialled:
         return [NO_PEER.problem(message)]
-    hint = _remedy(view, table, dialled)
+    hint = _hint(view, table, dialled)
     if dialled[0].result not in _NOT_CAUSED_BY_PORTAL and (exits := _blocking_exits(view, own, policy)):
         hint = NO_PEER.hint("portal", exit=first_few(exits), then=hint)
     return [replace(NO_PEER.problem(message), hint=hint)]
@@ -75,19 +74,19 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
 def isolation_note(view: MeshView) -> Problem:
     """The note for a peer that hears no member, although they could connect to it."""
     message = f"no other member of {view.name} answers"
-    expected = (each for each in view.dialled if each.peer in view.table and view.table[each.peer].record.diallable)
-    dialled = sorted(expected, key=_result_rank)
+    diallable = (each for each in view.dialled if each.peer in view.table and view.table[each.peer].record.diallable)
+    dialled = sorted(diallable, key=_result_rank)
     if not dialled:
         return ISOLATED_PEER.problem(message)
     note = ISOLATED_PEER.problem(f"{message}: {_describe_attempts(view, dialled)}")
-    return replace(note, hint=_remedy(view, view.table, dialled))
+    return replace(note, hint=_hint(view, view.table, dialled))
 
 
 def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
     """Append the message of `no-peer` to `no-default-route`, because `status` shows only the latter."""
-    tried = "".join(f"; {each.message}" for each in found if each.code == NO_PEER.code)
+    attempts = "".join(f"; {each.message}" for each in found if each.code == NO_PEER.code)
     return [
-        replace(each, message=each.message + tried) if each.code == NO_DEFAULT_ROUTE.code else each for each in found
+        replace(each, message=each.message + attempts) if each.code == NO_DEFAULT_ROUTE.code else each for each in found
     ]
 
 
@@ -95,15 +94,15 @@ def _lost_addresses(view: MeshView, own: Member) -> list[str]:
     """The addresses that this node published when it last heard a member, and no longer has. IPv6 addresses often
     change, so they count only if it had no IPv4 address."""
     if view.last_contact is not None:
-        known_at = view.last_contact.endpoints
+        published = view.last_contact.endpoints
     else:
-        known_at = view.started.known_at if view.started is not None else ()
-    known, present = {each.host for each in known_at}, {each.host for each in own.record.gossip}
+        published = view.started.known_at if view.started is not None else ()
+    known, present = {each.host for each in published}, {each.host for each in own.record.gossip}
     if any(map(is_host_name, known ^ present)):
         # The user has changed `publicEndpoint`, and the name may stand for the same address.
         return []
-    relied_on = {host for host in known if ":" not in host} or known
-    return sorted(relied_on - present)
+    relevant = {host for host in known if ":" not in host} or known
+    return sorted(relevant - present)
 
 
 def _result_rank(dialled: DialledEndpoint) -> int:
@@ -127,7 +126,7 @@ def _describe_attempt(dialled: DialledEndpoint) -> str:
     return f"at {address}{dialled.endpoint} ({dialled.result.value})"
 
 
-def _remedy(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
+def _hint(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
     """The hint for the first, most informative result."""
     first = dialled[0]
     remedy, endpoint, record = _REMEDIES[first.result], first.endpoint, table[first.peer].record

@@ -25,7 +25,7 @@ from smeg.paths.choice import ChosenPath, PathType, Reason, choose_path
 from smeg.paths.view import View
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
-_KIND_OF: Mapping[PathType, PathKind] = {
+_KIND_BY_TYPE: Mapping[PathType, PathKind] = {
     PathType.PUBLISHED: "direct", PathType.THROUGH_NAT: "direct", PathType.RELAY: "relay",
     PathType.THIRD_PEER: "relay", PathType.TCP: "tcp",
 }  # fmt: skip
@@ -42,7 +42,7 @@ class PathReport:
         self._now = now
         self._wall = wall
         # Choosing a path needs no routes, port, MTU or keepalive.
-        self._mesh = View(view.id, own, view.table, view.pruned, (), 0, 0, 0, states=view.path_states, down=view.down)
+        self._inputs = View(view.id, own, view.table, view.pruned, (), 0, 0, 0, states=view.path_states, down=view.down)
 
     def all(self) -> dict[NodeKey, Path]:
         """The paths to all other members."""
@@ -52,12 +52,12 @@ class PathReport:
         """Store the current paths in the mesh's history, and return the members whose paths have changed."""
         history, endpoints = self._view.history, _reached_endpoints(self._view.peer_stats)
         paths = self.all() if history.inputs is None else self._recompute(*history.inputs, endpoints)
-        history.inputs = self._mesh, endpoints
+        history.inputs = self._inputs, endpoints
         return history.record_paths(paths, self._wall, self._now)
 
     def _recompute(self, old: View, old_endpoints: _Endpoints, endpoints: _Endpoints) -> dict[NodeKey, Path]:
         """Like `all`, but reuses the stored paths if only clients have changed: a client relays for nobody."""
-        mesh, stored = self._mesh, self._view.history.paths
+        mesh, stored = self._inputs, self._view.history.paths
         if old.members is not mesh.members or (old.pruned, old.down) != (mesh.pruned, mesh.down):
             return self.all()
         moved = (mesh.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
@@ -67,17 +67,17 @@ class PathReport:
         return {**stored, **{key: self.path(key) for key in changed if key in stored}}
 
     def chosen(self, member: NodeKey) -> ChosenPath:
-        view, mesh = self._view, self._mesh
+        view, mesh = self._view, self._inputs
         if self._own not in view.table or member not in view.table:
             return ChosenPath(PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
         planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
-        return choose_path(member, mesh, mesh.hops, planned.endpoint if planned else None, self._endpoint)
+        return choose_path(member, mesh, mesh.hops, planned.endpoint if planned else None, self._reached_endpoint)
 
     def path(self, member: NodeKey) -> Path:
         if member == self._own:
             return Path("self", member)
         chosen = self.chosen(member)
-        return Path(_KIND_OF[chosen.kind] if chosen.works else "none", chosen.next_hop)
+        return Path(_KIND_BY_TYPE[chosen.kind] if chosen.works else "none", chosen.next_hop)
 
     def condition(self, member: NodeKey) -> Condition:
         """The state of a member, but `unreachable` if it is alive and there is no path to it."""
@@ -136,7 +136,7 @@ class PathReport:
             fields["relay"] = view.display_name(path.next_hop)
         if reason:
             fields["reason"] = reason
-        if path.kind == "none" and path.next_hop and (silence := self._mesh.state_of(path.next_hop).silence):
+        if path.kind == "none" and path.next_hop and (silence := self._inputs.state_of(path.next_hop).silence):
             fields["silent"] = round(self._now - silence.since, 1)
             fields["tried"] = [str(endpoint) for endpoint in silence.tried]
         elif member in view.history.changed_at:
@@ -147,10 +147,10 @@ class PathReport:
             fields["loss"] = round(quality.lost, 3)
             fields["packet_size"] = quality.size
         if path.kind in ("direct", "tcp") or (path.kind == "relay" and self._has_tunnel(member)):
-            self._add_preshared(member, fields)
+            self._add_preshared_key_fields(member, fields)
         return fields
 
-    def _add_preshared(self, member: NodeKey, fields: PathFields) -> None:
+    def _add_preshared_key_fields(self, member: NodeKey, fields: PathFields) -> None:
         """Add whether the tunnel with a member has a preshared key, and its age or the reason why there is none."""
         keys = self._view.preshared
         key = keys.tunnels.get(member)
@@ -171,12 +171,12 @@ class PathReport:
 
     def _has_tunnel(self, member: NodeKey) -> bool:
         """Whether this node has a tunnel with the member itself, directly or through a relay."""
-        return self._mesh.hops.via(member) == member
+        return self._inputs.hops.via(member) == member
 
-    def _endpoint(self, member: NodeKey) -> Endpoint | None:
+    def _reached_endpoint(self, member: NodeKey) -> Endpoint | None:
         """The endpoint at which WireGuard has reached a member."""
-        handshake = self._view.peer_stats.get(self._view.table[member].certified.wireguard)
-        return handshake.endpoint if handshake is not None and handshake.age is not None else None
+        stats = self._view.peer_stats.get(self._view.table[member].certified.wireguard)
+        return stats.endpoint if stats is not None and stats.age is not None else None
 
     def _why_silent(self, key: NodeKey) -> str:
         view, name = self._view, self._view.display_name(key)
@@ -186,7 +186,7 @@ class PathReport:
         if state == "unknown":
             return f"{name} has not answered since this node started, nor has any other member"
         is_starting = view.loaded_at is not None and 0 <= self._wall - view.loaded_at < STARTUP_GRACE_SECONDS
-        if is_starting and not self._endpoint(key):
+        if is_starting and not self._reached_endpoint(key):
             return f"this node has just started, and waits for the first handshake with {name}"
         return _silence_reason(view, key, self._now)
 
@@ -203,7 +203,7 @@ class PathReport:
         def add(endpoint: Endpoint, protocol: str, result: str, age: float | None) -> None:
             rows.append({"endpoint": str(endpoint), "by": protocol, "result": result, "age": age})
 
-        used = self._endpoint(key) if key not in view.silent_tunnels else None
+        used = self._reached_endpoint(key) if key not in view.silent_tunnels else None
         if used is not None and self.chosen(key).kind is not PathType.TCP:
             add(used, "wireguard", "answered", view.peer_stats[member.certified.wireguard].age)
         failed = view.history.wireguard.get(key, {})
@@ -228,9 +228,9 @@ def affects_paths(message: Message, view: MeshView) -> bool:
     return isinstance(message, m.PathStates)
 
 
-def _reached_endpoints(handshakes: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
+def _reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
     """The endpoint at which WireGuard has reached each peer."""
-    return {key: handshake.endpoint for key, handshake in handshakes.items() if handshake.age is not None}
+    return {key: stats.endpoint for key, stats in peer_stats.items() if stats.age is not None}
 
 
 def pruned_reason(view: MeshView, key: NodeKey) -> str:

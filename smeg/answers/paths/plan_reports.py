@@ -60,11 +60,11 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
 
 
 def pending_operations(
-    view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, without: frozenset[NodeKey], keepalive: int
+    view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, failed: frozenset[NodeKey], keepalive: int
 ) -> list[OperationRow]:
-    """The changes to the interface for these routes, if the nodes in `without` had failed. Raises `LocalError`."""
+    """The changes to the interface for these routes, if the nodes in `failed` were down. Raises `LocalError`."""
     applied = applied_plan(view)
-    inputs = View(view.id, own, view.table, view.pruned | without, (), applied.listen_port, applied.mtu, keepalive)
+    inputs = View(view.id, own, view.table, view.pruned | failed, (), applied.listen_port, applied.mtu, keepalive)
     inputs = replace(inputs, rekeyed=_rekeyed(view, own, applied))
     if routes is not None:
         inputs = replace(inputs, routes=routes.routes, own_routes=routes.own_routes)
@@ -91,18 +91,18 @@ def applied_plan(view: MeshView) -> InterfaceState:
 
 def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset[NodeKey]:
     """The members that have rotated their WireGuard key, and whose former key is still in use."""
-    formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
+    old_keys = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
     keeps_own_key = overlay_prefix(view.id) in applied.own_routes
     return frozenset(
-        key for key, former in formers if (keeps_own_key if key == own else former.wireguard in applied.peers)
+        key for key, former in old_keys if (keeps_own_key if key == own else former.wireguard in applied.peers)
     )
 
 
 def _names_by_wireguard_key(view: MeshView) -> dict[bytes, str]:
     members = view.table.values()
-    formers = ((member, member.certified.former) for member in members)
+    old_keys = ((member, member.certified.former) for member in members)
     return {
-        **{former.wireguard: f"{member.record.name} (former key)" for member, former in formers if former is not None},
+        **{former.wireguard: f"{member.record.name} (former key)" for member, former in old_keys if former is not None},
         **{member.certified.wireguard: member.record.name for member in members},
     }
 
@@ -111,26 +111,28 @@ def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping
     """`gains` and `loses` in the row are the prefixes that the operation adds and removes."""
     match operation:
         case SetInterface(listen_port, mtu):
-            return _change("set-interface", f"port {listen_port}, MTU {mtu}")
+            return _row("set-interface", f"port {listen_port}, MTU {mtu}")
         case AddAddress(address):
-            return _change("add-address", "", gains=[str(address)])
+            return _row("add-address", "", gains=[str(address)])
         case RemoveAddress(address):
-            return _change("remove-address", "", loses=[str(address)])
+            return _row("remove-address", "", loses=[str(address)])
         case AddRoute(prefix, table):
-            return _change("add-route", table.value, gains=[str(prefix)])
+            return _row("add-route", table.value, gains=[str(prefix)])
         case RemoveRoute(prefix, table):
-            return _change("remove-route", table.value, loses=[str(prefix)])
+            return _row("remove-route", table.value, loses=[str(prefix)])
         case RemovePeer(key):
-            gone = [str(unmapped(prefix)) for prefix in applied.peers[key].allowed_ips] if key in applied.peers else []
-            return _change("remove-peer", names.get(key) or wireguard_text(key), loses=gone)
+            removed = (
+                [str(unmapped(prefix)) for prefix in applied.peers[key].allowed_ips] if key in applied.peers else []
+            )
+            return _row("remove-peer", names.get(key) or wireguard_text(key), loses=removed)
         case SetPeer(peer):
             before = applied.peers.get(peer.public_key)
-            had = set(before.allowed_ips) if before is not None else set()
-            gains = [str(unmapped(prefix)) for prefix in peer.allowed_ips if prefix not in had]
-            loses = [str(unmapped(prefix)) for prefix in sorted(had - set(peer.allowed_ips))]
+            old_prefixes = set(before.allowed_ips) if before is not None else set()
+            gains = [str(unmapped(prefix)) for prefix in peer.allowed_ips if prefix not in old_prefixes]
+            loses = [str(unmapped(prefix)) for prefix in sorted(old_prefixes - set(peer.allowed_ips))]
             kind = "add-peer" if before is None else "set-peer"
-            return _change(kind, names.get(peer.public_key) or wireguard_text(peer.public_key), gains, loses)
+            return _row(kind, names.get(peer.public_key) or wireguard_text(peer.public_key), gains, loses)
 
 
-def _change(operation: str, subject: str, gains: Iterable[str] = (), loses: Iterable[str] = ()) -> OperationRow:
+def _row(operation: str, subject: str, gains: Iterable[str] = (), loses: Iterable[str] = ()) -> OperationRow:
     return {"operation": operation, "subject": subject, "gains": list(gains), "loses": list(loses)}

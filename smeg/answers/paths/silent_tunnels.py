@@ -50,12 +50,12 @@ _CAUSES: Mapping[Cause, tuple[str, str]] = {
 """For each cause: its message, and the name of the hint variant in the `ProblemKind`."""
 
 
-def is_confirmed(view: MeshView, member: NodeKey, now: float, tested: NodeKey) -> bool:
-    """Whether the failure of the path to a member has lasted long enough to report. `tested` is the far end of the
+def is_confirmed(view: MeshView, member: NodeKey, now: float, far_end: NodeKey) -> bool:
+    """Whether the failure of the path to a member has lasted long enough to report. `far_end` is the other end of the
     failing tunnel: the member or its relay. A known cause proves that this end still responds to gossip."""
-    diagnosis = _diagnosis(view, tested)
+    diagnosis = _diagnosis(view, far_end)
     has_cause = diagnosis is not None and diagnosis.cause not in _INCONCLUSIVE
-    seconds = min(view.history.seconds_unchanged(key, now) for key in (member, tested))
+    seconds = min(view.history.seconds_unchanged(key, now) for key in (member, far_end))
     return seconds >= (DIAGNOSED_SECONDS if has_cause else UNDIAGNOSED_SECONDS)
 
 
@@ -69,8 +69,8 @@ def cause_clause(view: MeshView, member: NodeKey) -> str:
     """The cause, as a clause to append to a message. Empty until the tunnel has been tested."""
     name, diagnosis = view.display_name(member), _diagnosis(view, member)
     if diagnosis is not None:
-        words, _ = _CAUSES[diagnosis.cause]
-        return ": " + words.format(name=name, port=_port(view, member), seconds=diagnosis.seconds_behind)
+        template, _ = _CAUSES[diagnosis.cause]
+        return ": " + template.format(name=name, port=_port(view, member), seconds=diagnosis.seconds_behind)
     if view.table[member].record.protocol < Since.TUNNEL_TESTS:
         return f": {name} runs an older release, which cannot tell whether packets arrive there"
     return ""

@@ -1,6 +1,8 @@
 """Lists the exit nodes for `smeg-cli exit list` and `status`, and which of them this node uses.
 
 An exit node can itself use an exit node. It publishes its upstream choice as an `ExitChain`, so that loops are avoided.
+In the JSON, to `offer` is to advertise the default route, `withheld` routes are withdrawn for now, `or_direct` turns
+the kill switch off, and `local_names` allows DNS queries to the LAN.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ Chains = Mapping[NodeKey, ExitChain]
 
 
 def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitList:
-    chains = {view.id: _chains(view) for view in views}
+    chains = {view.id: _exit_chains(view) for view in views}
     return {
         "uses": policy.uses_exit,
         "uses_exits": sorted({each for view in views for each in _own_upstreams(view, chains[view.id], own, policy)}),
@@ -32,7 +34,7 @@ def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) ->
         "or_direct": policy.or_direct,
         "local_names": policy.local_names,
         "offers": policy.is_exit,
-        "exits": [row for view in views for row in _exit_rows(view, chains[view.id], own, _routed_to(view))],
+        "exits": [row for view in views for row in _exit_rows(view, chains[view.id], own, _exits_in_use(view))],
         "withheld": [row for view in views for row in _withdrawn_rows(view, chains[view.id], own)],
         "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
     }
@@ -42,7 +44,7 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
     """None if this node is not set to use an exit node."""
     if not policy.uses_exit and not policy.paused_until:
         return None
-    used = {view.display_name(each) for view in views for each in _routed_to(view)}
+    used = {view.display_name(each) for view in views for each in _exits_in_use(view)}
     return {
         "chosen": sorted({name for view in views for name in names_of_used_exits(view, own, policy)}),
         "used": sorted(used),
@@ -52,12 +54,12 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
 
 def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[str]:
     """The exit nodes of a mesh that this node is set to use, whether they are alive or not."""
-    chains = _chains(view)
+    chains = _exit_chains(view)
     names = {node_id(key): view.display_name(key) for key in chains}
     return [names.get(each, each) for each in _own_upstreams(view, chains, own, policy)]
 
 
-def _chains(view: MeshView) -> Chains:
+def _exit_chains(view: MeshView) -> Chains:
     """The upstream choice of each exit node, including those that have withdrawn their default route."""
     annexes = view.facts.annexes
     keys = {each.node for each in withheld_in(view) if each.prefix == DEFAULT}
@@ -65,7 +67,7 @@ def _chains(view: MeshView) -> Chains:
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
 
-def _routed_to(view: MeshView) -> set[NodeKey]:
+def _exits_in_use(view: MeshView) -> set[NodeKey]:
     """The exit nodes that are next hops for the default route, or for a part of it."""
     return {route.via for route in view.chosen_routes if is_part_of_default(route.prefix)}
 
@@ -91,7 +93,7 @@ def _withdrawn_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[Wi
 def _upstreams_of(key: NodeKey, chains: Chains) -> list[str]:
     """The ids of the exit nodes that an exit node is set to use."""
     chain, user = chains[key], node_id(key)
-    if chain.named or not chain.is_open:
+    if chain.named or not chain.is_open:  # An open chain accepts any exit node.
         return list(chain.named)
     return [node_id(other) for other, each in chains.items() if each.may_be_used_by(user, uses_any=True)]
 

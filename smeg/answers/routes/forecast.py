@@ -22,24 +22,24 @@ from smeg.routing.core import RoutingTable
 class Forecast(Struct, frozen=True):
     table: RoutingTable
     routes: Mapping[str, m.RoutesChanged]
-    """By mesh."""
+    """The selected routes, by mesh id."""
     policy: RoutePolicy
 
 
 def forecast(
-    own: NodeKey, policy: RoutePolicy, views: Mapping[str, MeshView], without: Collection[NodeKey], wall: int
+    own: NodeKey, policy: RoutePolicy, views: Mapping[str, MeshView], failed: Collection[NodeKey], wall: int
 ) -> Forecast:
-    """`without` are the nodes to treat as failed. `wall` is Unix time."""
+    """Select the routes as if the nodes in `failed` were down. `own` is this node, and `wall` is Unix time."""
     table = RoutingTable(own, policy, lambda: wall)
     for view in views.values():
-        for message in _snapshots(view, frozenset(without)):
+        for message in _snapshots(view, frozenset(failed)):
             table.handle(message, 0.0)
     routes = {message.mesh: message for message in table.settle(0.0) if isinstance(message, m.RoutesChanged)}
     return Forecast(table, routes, policy)
 
 
-def _snapshots(view: MeshView, without: frozenset[NodeKey]) -> list[Message]:
+def _snapshots(view: MeshView, failed: frozenset[NodeKey]) -> list[Message]:
     liveness = view.liveness or m.LivenessChanged(view.id, None, frozenset())
-    liveness = replace(liveness, pruned=liveness.pruned | without)
+    liveness = replace(liveness, pruned=liveness.pruned | failed)
     snapshots = (view.started, view.snapshot, view.own_certificates)
     return [liveness, *(message for message in snapshots if message is not None)]

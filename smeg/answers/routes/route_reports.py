@@ -1,7 +1,8 @@
 """Lists the advertised routes for `smeg-cli routes`: which are in use, and why those were chosen.
 
 The reasons come from a dry run of route selection (`Forecast`), and the routes in use from the daemon's snapshots,
-which win if the two differ. In a row, `path` lists the meshes that a route crosses, and `rule` is the reason in words.
+which win if the two differ. In a row, `path` lists the meshes that a route crosses, `parts` the prefixes that are
+installed for it, and `rule` the reason in words. `offers` are this node's own advertisements.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ class RouteReports(Struct, frozen=True):
     wall: int
     """Unix time."""
     _routes_by_prefix: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
-    """A cache for `_chosen`, by mesh id and advertised prefix."""
+    """A cache for `_installed_routes`, by mesh id and advertised prefix."""
 
     def routes(self, only: MeshView | None) -> RouteList:
         """A row for each route that members advertise, and for each prefix that this node advertises itself."""
@@ -66,7 +67,7 @@ class RouteReports(Struct, frozen=True):
         self, prefix: IPv6Network, candidate: CandidateRoute, candidates: list[CandidateRoute]
     ) -> RouteRow:
         view = self.views[candidate.mesh]
-        installed = [route.prefix for route in self._chosen(view, prefix) if route.via == candidate.via]
+        installed = [route.prefix for route in self._installed_routes(view, prefix) if route.via == candidate.via]
         state, rule = self.state_and_rule(candidate, candidates, is_used=bool(installed))
         return {
             "mesh": view.name,
@@ -88,10 +89,13 @@ class RouteReports(Struct, frozen=True):
         length = len(candidate.route.hops)
         equal = [other for other in candidates if len(other.route.hops) == shortest]
         if length > shortest:
-            return "longer", f"crosses {_meshes(length)}; the shortest route crosses {_meshes(shortest)}"
+            return (
+                "longer",
+                f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}",
+            )
         if len(equal) == 1:
-            several = f"the shortest of {len(candidates)} routes, across {_meshes(shortest)}"
-            reason = several if len(candidates) > 1 else "the only route"
+            among_several = f"the shortest of {len(candidates)} routes, across {_count_meshes(shortest)}"
+            reason = among_several if len(candidates) > 1 else "the only route"
             return ("chosen" if is_used else "waiting"), reason
         method = "rendezvous hashing spreads the nodes" if candidate.is_originator else "hashing spreads the addresses"
         return ("chosen" if is_used else "standby"), f"one of {len(equal)} equally short routes; {method} over them"
@@ -108,7 +112,7 @@ class RouteReports(Struct, frozen=True):
         found = self.forecast.table.path_vector.candidates(prefix)
         return sorted(found, key=lambda candidate: (len(candidate.route.hops), candidate.mesh, candidate.via))
 
-    def _chosen(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
+    def _installed_routes(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
         """The installed routes of a mesh for a prefix. Load balancing splits a prefix into more specific routes."""
         if view.id not in self._routes_by_prefix:
             self._routes_by_prefix[view.id] = self._by_prefix(view.chosen_routes)
@@ -133,5 +137,5 @@ class RouteReports(Struct, frozen=True):
         return view.display_name(hop.node) if hop.node in view.table else hop.name or view.display_name(hop.node)
 
 
-def _meshes(hops: int) -> str:
+def _count_meshes(hops: int) -> str:
     return "one mesh" if hops == 1 else f"{hops} meshes"

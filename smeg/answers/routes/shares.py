@@ -1,6 +1,7 @@
 """Lists the subnets that members share as subnet routers, for `smeg-cli shares`.
 
-In a row, `range` is the mapped subnet (1:1 NAT), and `withheld` lists the subnets that are withdrawn for now.
+In a row, `range` is the mapped subnet (1:1 NAT), `site` tells equal subnets at different locations apart, and
+`both_ways` lets the subnet open connections into the mesh. `withheld` lists the subnets that are withdrawn for now.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from smeg.routing.advertisement_labels import originated_networks
 def share_list(
     views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: Collection[str] | None
 ) -> ShareList:
-    """Each mesh's row also says whether this node may share `networks`. Raises `LocalError` if one is invalid."""
+    """List the shared subnets, and for each mesh whether this node may share `networks`. Raises `LocalError`."""
     wanted = [read_network(each) for each in networks or ()]
     meshes: list[MeshOfShare] = [
         {
@@ -57,7 +58,7 @@ def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | 
 
 
 def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:
-    """`both_ways` (the subnet may open connections into the mesh) is not published for other members' IPv6 subnets."""
+    """A row for each shared subnet of a mesh. Other members do not publish `both_ways` for their IPv6 subnets."""
     imports = policy.of(view.id, view.name).imports
     annexes, routes = view.facts.annexes, view.routes
     used = {(ipv4.unmapped(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()

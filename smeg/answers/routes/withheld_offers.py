@@ -1,4 +1,4 @@
-"""Explains why an exit node or a subnet router withholds a route that it is configured to advertise (an "offer").
+"""Explains why an exit node or a subnet router withholds a route that it is configured to advertise.
 
 Such a member publishes its reason, for example a lost uplink, in an annex.
 """
@@ -41,8 +41,8 @@ def withheld_in(view: MeshView) -> list[WithheldOffer]:
     """The routes that members withhold, including this node. Pruned members are skipped: their reasons are stale."""
     return [
         WithheldOffer(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
-        for node, offers in withheld_offers(view.table, view.facts.annexes).items()
-        for prefix, reason in offers.items()
+        for node, routes in withheld_offers(view.table, view.facts.annexes).items()
+        for prefix, reason in routes.items()
         if node not in view.pruned
     ]
 
@@ -52,16 +52,16 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
     notes = []
     for view in views:
         groups: dict[tuple[NodeKey, str], list[str]] = {}
-        for each in _relevant_offers(view, own, policy):
+        for each in _relevant_routes(view, own, policy):
             if not each.is_last_resort:
-                what = "exit node service" if each.prefix == DEFAULT else str(unmapped(each.prefix))
-                groups.setdefault((each.node, each.reason), []).append(what)
+                subject = "exit node service" if each.prefix == DEFAULT else str(unmapped(each.prefix))
+                groups.setdefault((each.node, each.reason), []).append(subject)
             elif each.node != own:
                 name = view.display_name(each.node)
                 notes.append(EXIT_AVOIDED.problem(f"the exit node {name} is avoided: {each.reason}", name=name))
-        for (node, reason), offers in groups.items():
+        for (node, reason), routes in groups.items():
             name = "this node" if node == own else view.display_name(node)
-            message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"
+            message = f"{name} does not offer {first_few(routes)} in {view.name} at the moment: {reason}"
             notes.append(ADVERTISEMENT_WITHHELD.problem(message, "own" if node == own else DEFAULT_REMEDY, name=name))
     return notes[:MAX_NOTES]
 
@@ -75,7 +75,7 @@ def with_withdrawal_reasons(
     reasons = {
         f"; {view.display_name(each.node)} has withdrawn: {each.reason}"
         for view in views
-        for each in _relevant_offers(view, own, policy)
+        for each in _relevant_routes(view, own, policy)
         if each.prefix == DEFAULT and each.node != own
     }
     return replace(problem, message=problem.message + "".join(sorted(reasons)[:MAX_NAMED]))
@@ -92,7 +92,7 @@ def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
     return next(found, "")
 
 
-def _relevant_offers(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:
+def _relevant_routes(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:
     settings = policy.of(view.id, view.name)
     for each in withheld_in(view):
         if each.prefix == DEFAULT:

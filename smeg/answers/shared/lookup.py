@@ -34,7 +34,7 @@ class Host(Struct, frozen=True):
 
 class RecordMatch(Struct, frozen=True):
     view: MeshView
-    name: DnsRecord
+    record: DnsRecord
 
 
 class Lookup(Struct, frozen=True):
@@ -65,21 +65,23 @@ class Lookup(Struct, frozen=True):
 
     def target(self, match: RecordMatch) -> NodeKey | IPv4Address:
         """The record's target: a member, or the address of a host in a shared subnet. Raises `LocalError`."""
-        view, target, name = match.view, match.name.target, self._full_name(match)
-        if match.name.is_forwarded:
+        view, target, name = match.view, match.record.target, self._full_name(match)
+        if match.record.is_forwarded:
             message = f"only the DNS server of {name} knows the addresses in that domain"
             raise LocalError("unknown-node", message, "look the name up with `getent hosts NAME`, and use the address")
         if not self._is_accepted(match):
             message = f"{name} is a name of {view.name} in a domain that this host has not accepted"
-            raise LocalError("unknown-node", message, f"run `sudo smeg-cli name accept {view.name} {match.name.base}`")
+            raise LocalError(
+                "unknown-node", message, f"run `sudo smeg-cli name accept {view.name} {match.record.base}`"
+            )
         if not isinstance(target, SubnetHost):
             if target in view.table:
                 return target
             message = f"{name} points to a node that is no longer a member"
         else:
             own_shares = view.facts.shares.get(view.own, ()) if view.own is not None else ()
-            is_here = any(each.site == target.site and target.address in each.network for each in own_shares)
-            if address := target.address if is_here else view.facts.sites.address_of(target):
+            is_shared_here = any(each.site == target.site and target.address in each.network for each in own_shares)
+            if address := target.address if is_shared_here else view.facts.sites.address_of(target):
                 return address
             message = f"{name} points to {target.address} at {target.site}, which no member shares now"
         raise LocalError("unknown-node", message, "`smeg-cli name list` shows the names")
@@ -103,19 +105,19 @@ class Lookup(Struct, frozen=True):
         for view in self.views.values():
             with suppress(ValueError):
                 key = key_of(text, (view.name, view.id), self.zone)
-                if (name := view.facts.settings.dns_records.covering(key)) is not None:
-                    yield RecordMatch(view, name)
+                if (record := view.facts.settings.dns_records.covering(key)) is not None:
+                    yield RecordMatch(view, record)
 
     def _is_accepted(self, match: RecordMatch) -> bool:
-        return not match.name.is_outside or self.external_domains.mesh_of(match.name.base) == match.view.id
+        return not match.record.is_outside or self.external_domains.mesh_of(match.record.base) == match.view.id
 
     def _is_overridden(self, match: RecordMatch, text: str) -> bool:
         """Whether a member or a device takes precedence. A record never shadows the members of another mesh."""
-        key = match.name.key
+        key = match.record.key
         if len(key) >= SHORT_ID_LENGTH and any(node_id(each).startswith(key) for each in match.view.table):
             return True
-        comes_first = match.name.is_exact and self._is_accepted(match)
-        searched = {mesh: view for mesh, view in self.views.items() if not (comes_first and view is match.view)}
+        record_wins = match.record.is_exact and self._is_accepted(match)
+        searched = {mesh: view for mesh, view in self.views.items() if not (record_wins and view is match.view)}
         try:
             host = find_host(searched, text, self.wall)
         except LocalError as error:
@@ -125,7 +127,7 @@ class Lookup(Struct, frozen=True):
         return member is None or not node_id(member).startswith(text)
 
     def _full_name(self, match: RecordMatch) -> str:
-        return full_name(match.name.key, f"{match.view.name}.{self.zone}")
+        return full_name(match.record.key, f"{match.view.name}.{self.zone}")
 
 
 def find_host(views: Views, text: str, wall: int) -> Host:

@@ -68,6 +68,7 @@ class MeshView(Struct):
     backend: str = ""
     address: str = ""
     epoch: int = 0
+    """The number of the leader's latest mesh-wide liveness round."""
     started: m.MeshStarted | None = None
     members: m.MembersChanged | None = None
     admin_count: int = 1
@@ -77,7 +78,6 @@ class MeshView(Struct):
     witnessed_deaths: frozenset[bytes] = frozenset()
     """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
-    """The newest state that is derived from the mesh's signed documents. See `facts`."""
     own_certificates: m.OwnCertificates | None = None
     digest: bytes = b""
     """The root digest of this node's replica."""
@@ -92,7 +92,7 @@ class MeshView(Struct):
     peer_stats: dict[bytes, PeerStats] = field(default_factory=dict)
     """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
     path_states: Mapping[NodeKey, PathState] = field(default_factory=dict)
-    """Has no entry for a member whose path needs no attention."""
+    """Relay, TCP fallback and failure state, by member. A working default path has no entry."""
     role_reason: str = ""
     """The reason for this node's role, if its record does not contain it."""
     history: PathHistory = field(default_factory=PathHistory)
@@ -214,6 +214,7 @@ class MeshView(Struct):
 
     @property
     def facts(self) -> MeshFacts:
+        """The mesh state that follows from the signed documents: settings, devices, shared subnets and annexes."""
         return self.snapshot.facts if self.snapshot is not None else MeshFacts.without_documents(self.id)
 
     @property
@@ -363,8 +364,8 @@ def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[Mes
         names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
         unknown = unknown_node(text, names=names) if members else unknown_node(text, no_mesh)
         raise next(filter(None, (view.former_members.explain(text, view.name) for view in views.values())), unknown)
-    living = {key: member for key, member in matches.items() if key not in dead}
-    holders = name_keepers(members, living or matches)
+    alive = {key: member for key, member in matches.items() if key not in dead}
+    holders = name_keepers(members, alive or matches)
     if len(holders) > 1:
         raise ambiguous(text, [describe_member(matches[each], each in dead) for each in holders])
     return [(view, holders[0]) for view in views.values() if holders[0] in view.table]

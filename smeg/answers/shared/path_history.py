@@ -55,13 +55,14 @@ class PathHistory:
         self._interrupted_at = -inf
         """When this host last resumed from suspend, changed networks, or regained contact with the mesh."""
         self._absent: frozenset[NodeKey] = frozenset()
-        self._gone_at: dict[NodeKey, float] = {}
+        self._absent_since: dict[NodeKey, float] = {}
         """When members became absent, for those within `ABSENT_SECONDS`."""
         self._hears_nobody = False
         self.wireguard: dict[NodeKey, Attempts] = {}
+        """The failed WireGuard handshakes, by member."""
         self.gossip: dict[bytes, Attempts] = {}
         """The failed gossip connections, by the member's CurveZMQ key."""
-        self._silent: Mapping[NodeKey, m.Silence] = {}
+        self._silent_tunnels: Mapping[NodeKey, m.Silence] = {}
         self.paths: Mapping[NodeKey, Path] = {}
         self.inputs: tuple[View, Mapping[bytes, Endpoint | None]] | None = None
         """The mesh state and the handshake endpoints from which `paths` was computed, for incremental updates."""
@@ -78,20 +79,20 @@ class PathHistory:
                 self._hears_nobody = message.hears_nobody
             case m.LivenessChanged():
                 was_absent, self._absent = self._absent, message.pruned | message.down
-                recent = {key: at for key, at in self._gone_at.items() if now < at + ABSENT_SECONDS}
-                self._gone_at = recent | dict.fromkeys(self._absent - was_absent, now)
+                recent = {key: at for key, at in self._absent_since.items() if now < at + ABSENT_SECONDS}
+                self._absent_since = recent | dict.fromkeys(self._absent - was_absent, now)
                 for key in was_absent - self._absent:
                     _set_newest(self._unchanged_since, key, now)
             case m.PathStates():
-                before = self._silent
-                self._silent = {key: state.silence for key, state in message.states.items() if state.silence}
-                for key, silence in self._silent.items():
+                before = self._silent_tunnels
+                self._silent_tunnels = {key: state.silence for key, state in message.states.items() if state.silence}
+                for key, silence in self._silent_tunnels.items():
                     known = before[key].tried if key in before else ()
                     for endpoint in silence.tried:
                         if endpoint not in known:
-                            _record(self.wireguard, key, endpoint, Attempt(wall, "no answer"))
+                            _record_attempt(self.wireguard, key, endpoint, Attempt(wall, "no answer"))
             case m.LinkFailed():
-                _record(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
+                _record_attempt(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
 
     def seconds_online(self, now: float) -> float:
         """The time since this host last resumed from suspend, changed networks, or regained contact with the mesh."""
@@ -99,7 +100,7 @@ class PathHistory:
 
     def stays_absent(self, member: NodeKey, now: float) -> bool:
         """Whether a member has been absent for at least `ABSENT_SECONDS`."""
-        return member in self._absent and now >= self._gone_at.get(member, -inf) + ABSENT_SECONDS
+        return member in self._absent and now >= self._absent_since.get(member, -inf) + ABSENT_SECONDS
 
     def seconds_unchanged(self, member: NodeKey, now: float) -> float:
         """For how long the path to a member has been of its present kind, while both ends were awake and online."""
@@ -117,7 +118,7 @@ class PathHistory:
         return [key for key in changed if before[key].next_hop is not None and paths[key].next_hop is not None]
 
 
-def _record(known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attempt) -> None:
+def _record_attempt(known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attempt) -> None:
     attempts = known.get(key, {})
     _set_newest(attempts, endpoint, attempt, MAX_ENDPOINTS)
     _set_newest(known, key, attempts)

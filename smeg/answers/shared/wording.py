@@ -1,4 +1,4 @@
-"""Puts names into messages."""
+"""Formats lists of names for messages, and inserts the names of the admins into hints."""
 
 from __future__ import annotations
 

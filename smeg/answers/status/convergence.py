@@ -25,8 +25,8 @@ def convergence(view: MeshView, own: NodeKey) -> Convergence:
         "digest": view.digest.hex(),
         "converged": not behind and (bool(monitored) or not alive),
         "agreeing": len(agreeing),
-        "heard": len(monitored),
+        "heard": len(monitored),  # The members whose digests are known.
         "alive": len(alive),
-        "whole": len(monitored) == len(alive),
+        "whole": len(monitored) == len(alive),  # Whether every live member was checked.
         "lacking": [view.node_reference(key) for key in behind],
     }

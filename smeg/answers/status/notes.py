@@ -31,17 +31,17 @@ from smeg.problems.tunnels import MEMBER_UNREACHABLE, NO_ML_KEM, PATH_MTU_TOO_SM
 def general_notes(
     views: Collection[MeshView], node: NodeKey, keys: KeysWithoutBackup, policy: RoutePolicy
 ) -> list[Problem]:
-    """`keys` are the admin and root keys that have no backup."""
+    """The notes about keys, exit nodes, load, names and versions. `keys` are the keys that have no backup."""
     notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
-        notes.append(_NO_ML_KEM)
+        notes.append(_NO_ML_KEM_NOTE)
     if any(view.is_overloaded for view in views):
         notes.append(OVERLOADED.problem("smeg-node is lagging, so it detects changes late"))
     for view in views:
         notes += _relays_can_read(view)
-        notes += _port_busy(view)
+        notes += _fallback_port(view)
         notes += duplicate_name_notes(view, node)
-        notes += _rules_on_trial(view)
+        notes += _unconfirmed_rules(view)
         notes += _blocked_garbage_collection(view)
         notes += _older_versions(view)
     return notes
@@ -50,15 +50,15 @@ def general_notes(
 def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """A note about live members that packets do not reach: clients, and peers behind relays. A peer whose direct tunnel
     gets no response is a problem instead (`path_problems`)."""
-    silent = view.silent_tunnels.keys()
+    unresponsive = view.silent_tunnels.keys()
     behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
-    if view.hears_nobody or not (silent | behind_relays) - view.pruned:
+    if view.hears_nobody or not (unresponsive | behind_relays) - view.pruned:
         return []
     paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
     unreached = [
         key
         for key, path in paths.all().items()
-        if key in behind_relays or (path.next_hop in silent and not is_peer(key))
+        if key in behind_relays or (path.next_hop in unresponsive and not is_peer(key))
         if paths.condition(key) == "unreachable" and is_confirmed(view, key, now, paths.silent_member(key))
         if not is_silent_by_gossip(view, key)
     ]
@@ -99,7 +99,7 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     return found
 
 
-def _rules_on_trial(view: MeshView) -> list[Problem]:
+def _unconfirmed_rules(view: MeshView) -> list[Problem]:
     if not (seconds := view.rules_trial_until):
         return []
     until = utc_time(seconds)
@@ -123,9 +123,9 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
         return
     for view in views:
         if any(route.prefix == DEFAULT for route in view.chosen_routes):
-            yield _ipv4_direct(view)
+            yield _ipv4_bypass_note(view)
     if policy.is_exit:
-        yield _IPV6_EXIT
+        yield _IPV6_EXIT_NOTE
 
 
 def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
@@ -144,7 +144,7 @@ def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Probl
     return ADMIN_KEY_ONLY_HERE.problem(message)
 
 
-def _ipv4_direct(view: MeshView) -> Problem:
+def _ipv4_bypass_note(view: MeshView) -> Problem:
     message = f"only IPv6 goes through the exit node of {view.name}; IPv4 still leaves this host directly"
     return EXIT_IPV6_ONLY.problem(message)
 
@@ -191,15 +191,15 @@ def _older_versions(view: MeshView) -> list[Problem]:
 def _relays_can_read(view: MeshView) -> list[Problem]:
     """A note if relays decrypt some members' packets, because end-to-end encryption is not available."""
     table = view.table
-    readable = view.relays.decrypted_members() if table.rings.clients else frozenset[NodeKey]()
-    if not readable:
+    exposed = view.relays.decrypted_members() if table.rings.clients else frozenset[NodeKey]()
+    if not exposed:
         return []
-    older = [key for key in readable if key in table.decrypting_relays]
-    if len(older) == len(readable):
+    older = [key for key in exposed if key in table.decrypting_relays]
+    if len(older) == len(exposed):
         message = f"relays in {view.name} can read what is sent to and from {_names(view, older)}"
         return [RELAYS_CAN_READ.problem(message)]
-    unable = [key for key in table.rings.peers if key in table.decrypting_relays and key not in view.pruned]
-    message = f"relays in {view.name} can read the packets of clients, because of {_names(view, unable)}"
+    decrypting = [key for key in table.rings.peers if key in table.decrypting_relays and key not in view.pruned]
+    message = f"relays in {view.name} can read the packets of clients, because of {_names(view, decrypting)}"
     return [RELAYS_CAN_READ.problem(message, "relay")]
 
 
@@ -207,7 +207,7 @@ def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
     return first_few(map(view.display_name, keys))
 
 
-def _port_busy(view: MeshView) -> list[Problem]:
+def _fallback_port(view: MeshView) -> list[Problem]:
     port = view.listen_port
     if not view.busy_port or port is None:
         return []
@@ -215,9 +215,9 @@ def _port_busy(view: MeshView) -> list[Problem]:
     return [FALLBACK_PORT_USED.problem(message, port=port)]
 
 
-_NO_ML_KEM = NO_ML_KEM.problem(
+_NO_ML_KEM_NOTE = NO_ML_KEM.problem(
     "the Python package cryptography has no ML-KEM here, so tunnels have no post-quantum preshared keys"
 )
-_IPV6_EXIT = EXIT_IPV6_ONLY.problem(
+_IPV6_EXIT_NOTE = EXIT_IPV6_ONLY.problem(
     "this exit node carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly", "on_exit"
 )

@@ -29,14 +29,14 @@ CATCHING_UP_SECONDS = 5.0
 
 
 def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fault: bool) -> list[Problem]:
-    """`is_own_fault`: this host has a known fault that would keep all other members from responding."""
+    """Notes about offline members. `is_own_fault`: a known fault of this host keeps all members from responding."""
     others = [member for key, member in view.table.items() if key != own]
     if own not in view.table or not others or view.history.seconds_online(now) < CATCHING_UP_SECONDS:
         return []
     absent = [member for member in others if view.history.stays_absent(member.key, now)]
     # A node that hears nobody cannot know which members are absent.
     if view.hears_nobody or (absent == others and not view.down):
-        is_suspicious = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
+        is_suspicious = is_own_fault or any(_is_normally_online(view, view.table[own], member) for member in others)
         return [isolation_note(view)] if is_suspicious else []
     notes = list(_dependency_notes(view, absent)) if absent else []
     if quarantined := first_few(member.record.name for member in view.quarantined):
@@ -45,8 +45,8 @@ def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fau
     return notes
 
 
-def _is_expected(view: MeshView, own: Member, member: Member) -> bool:
-    """Whether the member is normally online. In a LAN-only mesh, the server is usually the oldest peer."""
+def _is_normally_online(view: MeshView, own: Member, member: Member) -> bool:
+    """Whether the member looks like a server. In a LAN-only mesh, the server is usually the oldest peer."""
     is_older_peer = member.role is Role.PEER and member.certified.serial < own.certified.serial
     return is_older_peer or _is_public_peer(member) or any(_provided_services(view, member))
 
@@ -55,23 +55,26 @@ def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]
     """Notes about the absent members that provide something. The last public peer is needed as a relay."""
     online = [each for each in view.table.values() if view.state_of(each.key) == "alive"]
     online_names = {each.record.name for each in online}
-    servers = [] if any(map(_is_public_peer, online)) else [each.key for each in absent if _is_public_peer(each)]
+    public_peers = [] if any(map(_is_public_peer, online)) else [each.key for each in absent if _is_public_peer(each)]
     provided: dict[NodeKey, list[str]] = {}
     for member in absent:
-        services = [*_provided_services(view, member), *(["routing between meshes"] if member.key in servers else [])]
+        services = [
+            *_provided_services(view, member),
+            *(["routing between meshes"] if member.key in public_peers else []),
+        ]
         if services and member.key in view.pruned and member.record.name in online_names:
             yield _replaced_note(view, member, services)
         elif services:
             provided[member.key] = services
-    server = next((view.display_name(key) for key in servers if key in view.pruned and key in provided), "")
-    for keys, fact in ((view.pruned, "no answer from"), (view.down, "smeg-node does not answer on")):
+    server = next((view.display_name(key) for key in public_peers if key in view.pruned and key in provided), "")
+    for keys, symptom in ((view.pruned, "no answer from"), (view.down, "smeg-node does not answer on")):
         if needed := [key for key in provided if key in keys]:
             purposes = with_and(sorted({purpose for key in needed for purpose in provided[key]}))
             names, verb = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
-            message = f"{fact} {names} in {view.name}, which {verb} needed for {purposes}"
-            pruned_variant = "internet" if server else DEFAULT_REMEDY
-            variant = pruned_variant if needed[0] in view.pruned else "daemon"
-            yield MEMBERS_OFFLINE.problem(message, variant, names=names, server=server)
+            message = f"{symptom} {names} in {view.name}, which {verb} needed for {purposes}"
+            pruned_remedy = "internet" if server else DEFAULT_REMEDY
+            remedy = pruned_remedy if needed[0] in view.pruned else "daemon"
+            yield MEMBERS_OFFLINE.problem(message, remedy, names=names, server=server)
 
 
 def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:

@@ -51,7 +51,8 @@ class ReportedProblems:
 
 
 def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
-    """Problems if this node's name or alias is another member's alias. Within one token, sharing is only a note."""
+    """Problems if this node's name or alias is another member's alias. If both have joined with the same
+    token, and may share the alias, that is only a note."""
     member = view.table.get(own)
     if member is None:
         return []
@@ -62,8 +63,10 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
         sharing = {key for key in claimants if may_share_alias(member.certified, view.table[key].certified)}
         if own in sharing and holder in sharing:
             if sharing - view.pruned - {own}:
-                leads = "this node" if holder == own else "another of them"
-                message = f"in {view.name}, several members of one token have the alias {label}; it resolves to {leads}"
+                target = "this node" if holder == own else "another of them"
+                message = (
+                    f"in {view.name}, several members of one token have the alias {label}; it resolves to {target}"
+                )
                 problems.append(ALIAS_SHARED.problem(message))
         elif holder != own:
             message = (
@@ -85,12 +88,12 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
         return []
     paths = PathReport(view, own, now)
     # `silent` is the duration of the outage. It is missing while a relay carries the traffic.
-    lost_for = {key: paths.fields(key).get("silent", 0.0) for key in silent}
-    lasting = (key for key in silent if lost_for[key] >= UNREACHABLE_AFTER)
+    outage_seconds = {key: paths.fields(key).get("silent", 0.0) for key in silent}
+    lasting = (key for key in silent if outage_seconds[key] >= UNREACHABLE_AFTER)
     peers = [key for key in lasting if is_confirmed(view, key, now, paths.silent_member(key))]
     if not peers:
         return []
-    names, seconds = first_few(map(view.display_name, peers)), max(lost_for[key] for key in peers)
+    names, seconds = first_few(map(view.display_name, peers)), max(outage_seconds[key] for key in peers)
     if all(gossip_failed_too(view, key) for key in peers):
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
         return [PEER_UNREACHABLE.problem(message, "no_gossip")]

@@ -48,7 +48,7 @@ def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
 
 
 def _why_no_exit(routes: RouteReports, to: Address) -> str:
-    """Empty if the address is not on the internet, or if this node neither uses nor knows an exit node."""
+    """Why no exit node is used. Empty if `to` is not on the internet, or this node neither uses nor knows one."""
     if not is_on_internet(to):
         return ""
     exits = [

@@ -42,9 +42,9 @@ class Tracer:
         """Trace to a name or an address. For a member, the result also has the path's RTT and loss, and the endpoints
         that were tried. Raises `LocalError` for an unknown destination."""
         if (address := _ipv4_address(text)) is not None:
-            return self._with_mapping_notes(self._why_ipv4(address), address)
-        to, name = self._destination(text)
-        trace = self._why_ipv6(to, name)
+            return self._with_mapping_notes(self._trace_ipv4(address), address)
+        to, name = self._resolve_destination(text)
+        trace = self._trace_ipv6(to, name)
         if ":" not in text:
             trace["addresses"] += map(str, self._ipv4_of_same_host(to))
         for view in self._views.values():
@@ -54,12 +54,12 @@ class Tracer:
                 return {**trace, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return trace
 
-    def _why_ipv6(self, to: IPv6Address, name: str) -> Trace:
+    def _trace_ipv6(self, to: IPv6Address, name: str) -> Trace:
         trace = _empty_trace(str(to), name)
         view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
         try:
             trace["steps"] = self._steps_within(view, to) if view is not None else self._steps_beyond(to)
-            self._check_first_hop(trace["steps"], to)
+            self._raise_if_first_hop_fails(trace["steps"], to)
         except _Unreachable as error:
             return {**trace, "reached": False, "problem": str(error)}
         return trace
@@ -81,12 +81,12 @@ class Tracer:
                 return [found] if found is not None else []
         return []
 
-    def _why_ipv4(self, to: IPv4Address) -> Trace:
+    def _trace_ipv4(self, to: IPv4Address) -> Trace:
         """The steps to a member or a device, to a host in a shared subnet, or through an exit node."""
         for view in self._views.values():
             for owner, address in self._ipv4_addresses(view).items():
                 if address == to:
-                    return self._why_ipv6(owner, self._name_at(owner))
+                    return self._trace_ipv6(owner, self._name_at(owner))
         routes = [  # These tuples sort the longest prefix first.
             (-network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
@@ -101,7 +101,7 @@ class Tracer:
         _, mesh, network, via = min(routes)
         view = self._views[mesh]
         member = view.table[via].address
-        found = self._why_ipv6(member, self._name_at(member))
+        found = self._trace_ipv6(member, self._name_at(member))
         router = next((each for each in subnet_routers_for([view], to) if each.node == via), None)
         if router is not None and router.prefix_with(to) == network:
             role = router.describe_share(to)
@@ -127,7 +127,7 @@ class Tracer:
                 return [_step("", "here", str(to), f"this node {each.describe_share(to)}")]
         return []
 
-    def _check_first_hop(self, steps: list[Step], to: IPv6Address) -> None:
+    def _raise_if_first_hop_fails(self, steps: list[Step], to: IPv6Address) -> None:
         """Raise `_Unreachable` if the first tunnel on the path does not respond."""
         for view in self._views.values():
             owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
@@ -137,7 +137,7 @@ class Tracer:
             if paths.path(owner).kind == "none":
                 raise _Unreachable(paths.reason(owner))
 
-    def _destination(self, text: str) -> tuple[IPv6Address, str]:
+    def _resolve_destination(self, text: str) -> tuple[IPv6Address, str]:
         """The address that a text stands for, and the name of its owner if that is known."""
         with suppress(ValueError):
             to = IPv6Address(text)
@@ -243,9 +243,9 @@ class Tracer:
         *before, last = candidate.route.hops
         at, mesh_name = self._routes.bridge_name(view, last), self._routes.mesh_name(last)
         for hop in reversed(before):
-            following = self._routes.bridge_name(view, hop)
-            steps.append(_step(mesh_name, at, following, f"{at} has signed and advertised this route"))
-            at, mesh_name = following, self._routes.mesh_name(hop)
+            next_bridge = self._routes.bridge_name(view, hop)
+            steps.append(_step(mesh_name, at, next_bridge, f"{at} has signed and advertised this route"))
+            at, mesh_name = next_bridge, self._routes.mesh_name(hop)
         origin = candidate.route.hops[0]
         if origin.mesh:
             steps.append(_step(mesh_name, at, str(to), f"{at} is in the same mesh as this address"))
