@@ -104,7 +104,7 @@ class HostActor(Actor):
             case m.MeshStopped(mesh):
                 self._filters.pop(mesh, None)
             case m.SleptOrMoved():
-                self._counters.forget()
+                self._counters.reset()
         had_kill_switch = self._meshes.has_kill_switch
         self._meshes.handle(message)
         if self._meshes.has_kill_switch and not had_kill_switch:
@@ -228,7 +228,7 @@ class HostActor(Actor):
         self._tunnels = self._meshes.tunnel_packets()
         endpoints = (ip_network(packet.destination) for packets in self._tunnels.values() for packet in packets)
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
-        facts, preempted_priority = self._reconciler.read(networks), {}
+        facts, preempted_priority = self._reconciler.refresh_facts(networks), {}
         self._route_changes.follow([*networks, *map(ip_network, facts.resolvers)])
         for family, rules in facts.foreign_rules.items():
             if (priority := self._preemption[family].update(rules.diversion, self.runtime.now())) is not None:

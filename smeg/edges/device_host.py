@@ -20,7 +20,7 @@ _RESOLVED_STUBS = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))
 
 
 def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> PeerHost:
-    """Raises `LocalError`."""
+    """Describe this host, the device's peer. `outside` domains are those not in the mesh zone. Raises `LocalError`."""
     try:
         return {
             "addresses": sorted(read_local_networks().own),
@@ -39,15 +39,14 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> Pee
 
 
 def search_domains(file: Path = Path("/etc/resolv.conf")) -> list[str]:
-    """The domains in the last `search` or `domain` line. A DHCP server may have chosen them, so anything but a plain
-    host name is left out."""
-    words: list[str] = []
+    """The domains in the last `search` or `domain` line. Only valid names, because a DHCP server may choose them."""
+    domains: list[str] = []
     if file.exists():
         for line in file.read_text(errors="replace").lower().splitlines():
             match re.split("[#;]", line)[0].split():
                 case ["search" | "domain", *listed]:
-                    words = [word.removesuffix(".") for word in listed]
-    return [word for word in dict.fromkeys(words) if _DOMAIN.fullmatch(word)]
+                    domains = [word.removesuffix(".") for word in listed]
+    return [word for word in dict.fromkeys(domains) if _DOMAIN.fullmatch(word)]
 
 
 def _has_local_dns_server() -> bool:

@@ -13,12 +13,13 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from smeg import __file__ as installed
+from smeg import __file__ as package_file
 from smeg import __version__
 from smeg.answers.doctor.checks import DaemonFacts, Facts
 from smeg.config.configuration import Config
 from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.commands import find_program, run
+from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.sysctls import CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses, resolve
@@ -29,21 +30,19 @@ from smeg.problems.kind import without_surrogates
 MAX_NAMES = 16
 """The maximum number of host names that are looked up."""
 RESOLVE_SECONDS = 2.0
-_NET_ADMIN = 12
-"""CAP_NET_ADMIN of linux/capability.h."""
 _TIME_ERROR = 5
 """adjtimex(2) returns this while the clock is not synchronised."""
 _NETWORKD_KEY = "ManageForeignRoutingPolicyRules"
-_NO = {"no", "false", "off", "0", "n", "f"}
-"""The spellings that systemd reads as "no"."""
+_FALSE_SPELLINGS = {"no", "false", "off", "0", "n", "f"}
+"""The spellings of false in systemd.syntax(7)."""
 
 
 def collect_facts(
     config: Config, daemon: DaemonFacts | None, daemon_error: Problem | None, names: Iterable[str]
 ) -> Facts:
-    """`names` are the host names in the members' endpoints. They are looked up together with those of the
-    configuration, at most `MAX_NAMES`."""
-    own = [endpoint.host for endpoint in config.public_endpoint]
+    """Inspect the host. `names` are the host names in the members' endpoints. They are resolved together with the
+    configured public endpoints, at most `MAX_NAMES` in all."""
+    own_hosts = [endpoint.host for endpoint in config.public_endpoint]
     addresses = local_addresses()
     resolver_error = None
     if daemon is not None and daemon.zone:
@@ -52,7 +51,7 @@ def collect_facts(
         version=__version__,
         kernel_release=os.uname().release,
         root=os.geteuid() == 0,
-        net_admin=_has_capability(_NET_ADMIN),
+        net_admin="NET_ADMIN" in own_capabilities(CAPABILITIES),
         kernel_module=_module_state("wireguard"),
         program=find_program(config.wireguard_program),
         tun_error=_tun_error(),
@@ -63,12 +62,12 @@ def collect_facts(
         bind_errors=_bind_errors(config),
         synchronised=_is_clock_synchronised(),
         wall=time.time(),
-        installed=Path(installed).stat().st_mtime,
+        installed=Path(package_file).stat().st_mtime,
         link=_default_link(),
         addresses=addresses,
         links=_interfaces_with(addresses),
         rules_removed=_networkd_removes_rules(),
-        lookup_errors=_lookup_errors([*own, *names]),
+        lookup_errors=_lookup_errors([*own_hosts, *names]),
         resolver_error=resolver_error,
         daemon=daemon,
         daemon_error=daemon_error,
@@ -78,15 +77,10 @@ def collect_facts(
 def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
     """The interfaces that have these addresses of this host."""
     published = set(addresses)
-    with_ipv4 = {each.interface for each in ipv4_addresses() if str(each.address) in published}
-    return tuple(sorted(with_ipv4 | {each.interface for each in ipv6_addresses() if str(each.address) in published}))
-
-
-def _has_capability(number: int) -> bool:
-    for line in read_kernel_file(Path("/proc/self/status")).splitlines():
-        if line.startswith("CapEff:"):
-            return bool(int(line.split()[1], 16) >> number & 1)
-    return False
+    ipv4_interfaces = {each.interface for each in ipv4_addresses() if str(each.address) in published}
+    return tuple(
+        sorted(ipv4_interfaces | {each.interface for each in ipv6_addresses() if str(each.address) in published})
+    )
 
 
 def _module_state(name: str) -> str | None:
@@ -110,6 +104,7 @@ def _tun_error() -> str | None:
 
 
 def _bind_errors(config: Config) -> dict[tuple[str, int], str]:
+    """Try to bind the daemon's ports. Returns the error for each (protocol, port), which is empty on success."""
     found = {("udp", config.wireguard_port): _bind_error(socket.SOCK_DGRAM, "*", config.wireguard_port)}
     if config.gossip_port:
         tcp = {("tcp", config.gossip_port): _bind_error(socket.SOCK_STREAM, config.gossip_address, config.gossip_port)}
@@ -167,7 +162,7 @@ def networkd_keeps_rules(configuration: str) -> bool:
         key, _, value = line.partition("=")
         if key.strip() == _NETWORKD_KEY:
             found = value.strip().lower()
-    return found in _NO
+    return found in _FALSE_SPELLINGS
 
 
 def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
@@ -175,15 +170,15 @@ def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
     return {name: _lookup_error(name) for name in names[:MAX_NAMES]}
 
 
-def _own_zone_error(name: str, serves: Iterable[str]) -> str:
+def _own_zone_error(name: str, server_endpoints: Iterable[str]) -> str:
     """Look up the DNS server's own name, to see whether the system's resolver asks this server. Returns an error
     message, or an empty string. The lookup reveals nothing to other servers."""
     try:
         found = {endpoint.host for endpoint in resolve(name, 1, RESOLVE_SECONDS)}
     except LocalError as error:
         return error.problem.message
-    known = {endpoint.rpartition(":")[0].strip("[]") for endpoint in serves}
-    return "" if found & known else f"{name} is {' and '.join(sorted(found))} there"
+    server_hosts = {endpoint.rpartition(":")[0].strip("[]") for endpoint in server_endpoints}
+    return "" if found & server_hosts else f"{name} is {' and '.join(sorted(found))} there"
 
 
 def _lookup_error(name: str) -> str:

@@ -237,7 +237,7 @@ def a_bridge_is_for_containers_only_if_nothing_leads_out_of_it(folder: Path) -> 
         mkdir -p eno1/device bond0/lower_eno1 bond0.5/lower_bond0 veth1 veth2
         mkdir -p lan/bridge lan/brif/bond0.5 wan/bridge wan/brif/veth1 docker0/bridge docker0/brif/veth2""")
     with closing(Keeper(folder)) as keeper:
-        assert [link.name for link in keeper.read().links if link.is_for_containers] == ["docker0"]
+        assert [link.name for link in keeper.refresh_facts().links if link.is_for_containers] == ["docker0"]
 
 
 def a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off(folder: Path) -> None:
@@ -256,7 +256,7 @@ def the_sysctl_that_a_container_is_told_to_set_is_enough(folder: Path) -> None:
     sh(NETWORKS + "mount --bind /proc/sys /proc/sys; mount -o remount,bind,ro /proc/sys")
     using = Case(ExitOverride(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,)),))
     with closing(Keeper(folder)) as keeper:
-        problem = SysctlManager(folder, print).ensure(replace(using, facts=keeper.read()).plan().sysctls, ())
+        problem = SysctlManager(folder, print).ensure(replace(using, facts=keeper.refresh_facts()).plan().sysctls, ())
         setting = problem.hint.partition("--sysctl ")[2].strip("`")
         sh(f"mount -o remount,bind,rw /proc/sys; sysctl {setting}; mount -o remount,bind,ro /proc/sys")
         keeper.set_up(using)

@@ -51,7 +51,7 @@ HARMFUL = {
 
 
 def layout_of(keeper: Keeper, case: Case) -> Layout:
-    facts = replace(keeper.read(list(monitored_networks(case.meshes))), resolvers=())
+    facts = replace(keeper.refresh_facts(list(monitored_networks(case.meshes))), resolvers=())
     return replace(case, facts=facts).planned()[0]
 
 

@@ -21,7 +21,7 @@ def test_the_answer_follows_the_greeting_even_if_the_thread_of_libzmq_is_late() 
             assert accepted.recv(len(QUERY), socket.MSG_WAITALL) == QUERY
             connections = Connections(Limits())
             connections.key_answer = lambda: seal_answer(CURVE, [MESH])
-            connections.opened(accepted.fileno(), 0.0)
+            connections.record_opened(accepted.fileno(), 0.0)
             connections.sweep(Schedule(0.0))
             assert accepted.fileno() in connections, "the answer waits for the greeting"
 

@@ -18,7 +18,7 @@ def test_the_oldest_of_the_address_with_most_goes(sources: list[str], of_one: in
     for descriptor, source in enumerate(sources):
         silent.add(descriptor, source)
         open_now.append((descriptor, source))
-        ended = silent.surplus(source)
+        ended = silent.oldest_over_limit(source)
         if ended is None and len(silent) > of_all:
             ended, _ = silent.oldest_of_busiest()
         if ended is not None:

@@ -307,8 +307,8 @@ def test_a_strangers_large_message_counts_as_many(outside: Outside) -> None:
 def test_the_connection_of_a_former_member_has_the_timeout_of_a_stranger() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as one:
         connections = Connections(Limits(non_member_lifetime=10.0))
-        connections.opened(one.fileno(), 0.0)
-        connections.delivered(one.fileno(), 1)
+        connections.record_opened(one.fileno(), 0.0)
+        connections.record_delivered(one.fileno(), 1)
         connections.record_sender(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))
         for now in range(100):
             connections.set_members(frozenset({b"evicted"}))

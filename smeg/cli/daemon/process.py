@@ -91,7 +91,7 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
         except LocalError as error:
             if error.problem.code not in DAEMON_ABSENT:
                 raise
-        if problem := manager.ended():
+        if problem := manager.startup_failure():
             raise LocalError(problem.code, problem.message, problem.hint)
     message = f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s"
     raise LocalError("start-failed", message, f"see `{manager.log}`")

@@ -1,6 +1,6 @@
 """Changes iptables and firewalld in the root helper, on behalf of the unprivileged daemon.
 
-The daemon reads the firewalls itself. It can put any text into their rules, so root never builds commands from them.
+The helper never builds a command from existing firewall rules, because the daemon can put any text into them.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ _policy_lock = threading.Lock()
 
 
 def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, config: Config) -> object:
+    """Returns the value of the response, as `smeg/edges/system/root_requests.py` documents it for each request."""
     match request:
         case HasLegacyIptables(family, table):
             return has_legacy(family, table)
@@ -27,12 +28,12 @@ def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, c
             words = [word for option in options for word in option.split(" ", 1)]
             return run([program, "-w", "4", action, chain, *words]).error
         case EnsurePolicy():
-            openings = [_opening(each) for each in request.openings]
+            openings = [_decode_opening(each) for each in request.openings]
             with _policy_lock:
                 error = _policy.ensure(openings, request.manage and config.packet_filter == "manage", request.is_alone)
                 return error, [_policy.commands_for_user(opening) for opening in openings]
 
 
-def _opening(received: PolicyOpening) -> Opening:
+def _decode_opening(received: PolicyOpening) -> Opening:
     behind, routed = tuple(map(ip_network, received.behind)), tuple(map(ip_network, received.routed))
     return Opening(received.interface, received.family, received.between_members, received.beyond, behind, routed)

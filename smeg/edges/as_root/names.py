@@ -63,12 +63,12 @@ def _mesh_address(packed: bytes) -> IPv4Address | IPv6Address:
 
 
 def register(request: RegisterAtResolved, configs: Sequence[Config], accepted: Accepted) -> CommandSequence:
-    if not any(_allows(config, request, accepted) for config in configs):
+    if not any(_config_allows(config, request, accepted) for config in configs):
         raise ValueError("this DNS server is not configured for these domains")
     return run_registration(request.interface, request.server, request.domains, time.monotonic())
 
 
-def _allows(config: Config, request: RegisterAtResolved, accepted: Accepted) -> bool:
+def _config_allows(config: Config, request: RegisterAtResolved, accepted: Accepted) -> bool:
     # With `dnsPort: 0`, the kernel has chosen the port.
     port = config.dns_port or int(request.server.rpartition(":")[2])
     servers = {str(Endpoint(str(address), port)) for address in config.dns_address if config.dns_resolved}

@@ -16,7 +16,7 @@ from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, version
 from smeg.errors import LocalError
 
 _ABSOLUTE_PATH = re.compile(r"""(?<![\w./])/[^\s<>'";|&(),]*""")
-_CAPABILITIES_OF_HELPER = {"CHOWN": 0, "DAC_OVERRIDE": 1, "SETGID": 6, "SETUID": 7, "SETPCAP": 8}
+_HELPER_CAPABILITIES = {"CHOWN": 0, "DAC_OVERRIDE": 1, "SETGID": 6, "SETUID": 7, "SETPCAP": 8}
 
 
 def refuse_exposed_files(config: Config, config_file: str) -> None:
@@ -36,22 +36,24 @@ def exposed_files(config: Config, config_file: str) -> Iterator[str]:
             words = " ".join(word for command in commands for word in command.words)
             files += [(f"a file of {hook}", path) for path in _ABSOLUTE_PATH.findall(words)]
     state_folder = os.path.realpath(config.state_dir)
-    for what, file in files:
-        if file and any(Path(each(file)).is_relative_to(state_folder) for each in (os.path.abspath, os.path.realpath)):
-            yield f"{what} ({file}) is in the state folder"
+    for description, file in files:
+        if file and any(
+            Path(normalize(file)).is_relative_to(state_folder) for normalize in (os.path.abspath, os.path.realpath)
+        ):
+            yield f"{description} ({file}) is in the state folder"
         elif file and belongs_to_daemon(Path(file)):
-            yield f"{what} ({file}) belongs to the user {NAME}"
+            yield f"{description} ({file}) belongs to the user {NAME}"
 
 
 def missing_access(config: Config) -> Iterator[str]:
     """A message for each capability that the helper lacks, and each path that the daemon's user could not use."""
-    if missing := sorted(_CAPABILITIES_OF_HELPER.keys() - own_capabilities(_CAPABILITIES_OF_HELPER)):
+    if missing := sorted(_HELPER_CAPABILITIES.keys() - own_capabilities(_HELPER_CAPABILITIES)):
         yield f"the service lacks the capabilities {', '.join(missing)}"
-    needed = [config.state_dir.resolve().parent, config.state_dir.absolute().parent]
-    needed += [Path(sys.executable).resolve(), Path(__file__).resolve().parent]
+    needed_paths = [config.state_dir.resolve().parent, config.state_dir.absolute().parent]
+    needed_paths += [Path(sys.executable).resolve(), Path(__file__).resolve().parent]
     may_use_userspace = config.backend in ("auto", "userspace")
     program = shutil.which(choose_program(config.wireguard_program)) if may_use_userspace else None
-    for path in (*needed, *([Path(program).resolve()] if program else [])):
+    for path in (*needed_paths, *([Path(program).resolve()] if program else [])):
         for folder in (path, *path.parents):
             if folder.exists() and not folder.stat().st_mode & stat.S_IXOTH:
                 yield f"{folder} is closed to other users"

@@ -18,7 +18,7 @@ _WAIT_SECONDS = HELPER_END_SECONDS + 1.0
 
 
 def kill_orphaned_helpers(daemon: User) -> None:
-    """Needs root. The helpers of running daemons stay."""
+    """Kill each helper whose parent no longer runs as the user `daemon`. Needs root."""
     for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
         if _is_orphaned(pid, daemon) and (helper := OtherProcess.find(pid)) is not None:
             # Resume a stopped helper first, so that it can kill its hooks and exit.

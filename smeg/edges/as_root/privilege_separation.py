@@ -28,7 +28,7 @@ from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 
 VARIABLE = "SMEGMESH_OWN_USER"
-_MANUAL = "see `smeg-cli manual rights`"
+_MANUAL_HINT = "see `smeg-cli manual rights`"
 
 
 class Separation(NamedTuple):
@@ -41,13 +41,14 @@ NOT_SEPARATED = Separation(has_helper=False)
 
 
 def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
-    """The process must have only one thread. Raises `LocalError`."""
+    """Fork the helper and drop root, if that is wanted and safe. With `clean_up` (`smeg-node --clean-up`), the state
+    folder never changes its owner. The process must have only one thread. Raises `LocalError`."""
     if root_helper.connect_after_exec():
         return Separation(has_helper=True)
     if os.geteuid() != 0:
         return NOT_SEPARATED
-    found = source.read()
-    config, user = source.parse(found), daemon_user()
+    config_text = source.read()
+    config, user = source.parse(config_text), daemon_user()
     folder = state_folder(config.state_dir)
     is_user_owned = belongs_to_daemon(folder)
     if not is_user_owned and (clean_up or os.environ.get(VARIABLE) != "yes"):
@@ -55,18 +56,18 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
     if user is None:
         return Separation(has_helper=False, obstacle=f"this host has no user {NAME}")
     if is_user_owned:
-        refuse_exposed_files(config, found.path)
-    elif obstacle := next(chain(exposed_files(config, found.path), missing_access(config)), ""):
+        refuse_exposed_files(config, config_text.path)
+    elif obstacle := next(chain(exposed_files(config, config_text.path), missing_access(config)), ""):
         return Separation(has_helper=False, obstacle=obstacle)
     else:
         _chown_state(folder, user)
-    _make_memory_folder(user)
+    _create_tmpfs_folder(user)
     kill_orphaned_helpers(user)
     _fork_helper(source, config, user)
     try:
         drop_privileges(user)
     except OSError as error:
-        hint = f"leave the service the capabilities SETUID, SETGID and SETPCAP, or {_MANUAL}"
+        hint = f"leave the service the capabilities SETUID, SETGID and SETPCAP, or {_MANUAL_HINT}"
         raise LocalError("no-permission", f"cannot become the user {NAME}: {error.strerror}", hint) from error
     return Separation(has_helper=True)
 
@@ -89,7 +90,7 @@ def _chown_state(folder: Path, user: User) -> None:
         os.chown(folder, *user)
 
 
-def _make_memory_folder(user: User) -> None:
+def _create_tmpfs_folder(user: User) -> None:
     # Where /run is read-only, the daemon does without this folder, and reports a full disk when that matters.
     if not can_write(MEMORY_FOLDER.parent):
         return

@@ -20,6 +20,7 @@ from smeg.replacing import replace
 
 
 def _ask_for_token(path: str) -> str:
+    """The helper ignores the daemon's paths, here and below, and uses those of its own configuration."""
     return ask(ReadToken(), str)
 
 

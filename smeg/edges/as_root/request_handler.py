@@ -61,7 +61,7 @@ class RequestHandler:
         """All configurations since the start, the newest last. After a reload the daemon still has to remove its names
         from the former hosts file."""
         self._output = OutputFiles()
-        self._removes_later = False
+        self._cleanup_requested = False
 
     def handle(self, request: r.Request, caller: Caller) -> object:
         """Returns the response's value. Raises `ValueError` to refuse the request; also `LocalError` and `OSError`."""
@@ -83,7 +83,7 @@ class RequestHandler:
                 self._output.reopen()
                 caller.descriptors.extend((1, 2))
             case r.RemoveLater():
-                self._removes_later = True
+                self._cleanup_requested = True
             case r.RunHook(hook, mesh, mesh_name, node_name, interface, addresses):
                 hooks = config.hooks.with_variables(mesh, mesh_name, node_name)
                 return caller.wait_for(run_hook(hooks, hook, interface, addresses, time.monotonic()))
@@ -111,7 +111,7 @@ class RequestHandler:
 
     def end(self) -> None:
         """Called after the daemon has exited. Schedules the cleanup, if the daemon has requested it."""
-        if self._removes_later:
+        if self._cleanup_requested:
             remove_later(state_folder(self._configs[0].state_dir) / LOCK_FILE)
 
     def _accepted_domains(self) -> set[str]:
@@ -129,9 +129,9 @@ class RequestHandler:
         return accepted_names.read_accepted(path.parent)
 
     def _read_configuration(self) -> ConfigText:
-        found = self._source.read()
-        config = self._source.parse(found)
-        refuse_exposed_files(config, found.path)
+        config_text = self._source.read()
+        config = self._source.parse(config_text)
+        refuse_exposed_files(config, config_text.path)
         if config != self._configs[-1]:
             self._configs.append(config)
-        return found
+        return config_text

@@ -31,8 +31,7 @@ HELPER_END_SECONDS = 1.0
 
 def serve(daemon: socket.socket, handler: RequestHandler) -> None:
     Path("/proc/self/comm").write_text(PROCESS_NAME)
-    # A daemon that gets one of these signals still needs its helper. A no-op handler, because hooks would inherit
-    # SIG_IGN.
+    # The daemon still needs its helper after these signals. Not SIG_IGN, because hooks would inherit that.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
         signal.signal(number, lambda *_: None)
     decoder: json.Decoder[Request] = json.Decoder(reduce(or_, Request.__subclasses__()))
@@ -65,8 +64,7 @@ def _serve_call(descriptor: int, decoder: json.Decoder[Request], handler: Reques
             return
         line, _ = receive_line(connection)
         if is_readable(connection, 0.0):
-            # The daemon has hung up already. A stale request could undo what this daemon or the next one has done
-            # since.
+            # The daemon has hung up already, and its stale request could undo newer work.
             return
         caller = Caller(connection, until_closed, [])
         response = _respond(line, decoder, handler, caller)

@@ -1,4 +1,4 @@
-"""Manages wireguard-go's control sockets in /run/wireguard, in the root helper. Root keeps that shared folder.
+"""Manages wireguard-go's control sockets in /run/wireguard, in the root helper. The folder stays root's.
 
 wireguard-go exits when the owner or mode of its socket changes, so the socket of a running process is left alone.
 """
@@ -36,6 +36,7 @@ def connect(interface: str) -> int:
 
 
 def remove(interface: str) -> None:
+    """Remove the socket file. If a root process listens there, terminate it first."""
     path = socket_path(interface)
     # A process that accepts no connection has exited, or exits when the file is removed.
     with suppress(FileNotFoundError, ConnectionError, BlockingIOError):

@@ -44,7 +44,7 @@ from smeg.replacing import replace
 MESHES = "meshes"
 STAGED = ".restoring"
 READY = ".restored"
-_ARCHIVED = re.compile(
+_ARCHIVED_FILES = re.compile(
     r"identity\.key|curve\.key|api\.token|exit\.json|shares\.json"
     r"|meshes/[a-z0-9.-]{1,80}/(mesh\.json|manifest\.json|[a-z]+\.key(\.next)?)"
 )
@@ -59,8 +59,8 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
     """
     archive = folder / "backup"
     with store_errors(f"copy the state in {folder}"):
-        for old in folder.glob(".backup*.tmp"):
-            old.unlink(missing_ok=True)
+        for leftover in folder.glob(".backup*.tmp"):
+            leftover.unlink(missing_ok=True)
         database = temporary_for(append_suffix(archive, ".db"))
         target = temporary_for(archive)
         try:
@@ -80,7 +80,7 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
 
 def _archived_files(folder: Path) -> Iterator[Path]:
     for path in sorted(folder.rglob("*")):
-        if _ARCHIVED.fullmatch(str(path.relative_to(folder))) and path.is_file() and not path.is_symlink():
+        if _ARCHIVED_FILES.fullmatch(str(path.relative_to(folder))) and path.is_file() and not path.is_symlink():
             yield path
 
 
@@ -89,8 +89,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
     meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` is
     called after the unpacking, and has to move them away.
 
-    Only the holder of the folder's lock may call this. Raises `LocalError`: `has-meshes`, `backup-damaged`,
-    `store-failed`."""
+    The caller must hold the folder's lock. Raises `LocalError`: `has-meshes`, `backup-damaged`, `store-failed`."""
     has_meshes = any(".left-" not in path.parent.name for path in (folder / MESHES).glob("*/*"))
     if has_meshes and make_room is None:
         hint = (
@@ -100,7 +99,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
         raise LocalError("has-meshes", f"there are already meshes in {folder}", hint)
     staged = folder / STAGED
     with store_errors(f"restore the state in {folder}"):
-        _remove(staged)
+        _remove_folder(staged)
         try:
             _unpack(archive, staged)
             meshes = tuple(_mark_restored(staged))
@@ -110,7 +109,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
             os.rename(staged, folder / READY)
         except BaseException:
             with suppress(OSError):
-                _remove(staged)
+                _remove_folder(staged)
             raise
         sync_folder(folder)
     finish_restore(folder)
@@ -121,7 +120,7 @@ def finish_restore(folder: Path) -> None:
     """Move restored files into the state folder, if there are any. Raises `LocalError` (`store-failed`)."""
     ready = folder / READY
     with store_errors(f"restore the state in {folder}"):
-        _remove(folder / STAGED)
+        _remove_folder(folder / STAGED)
         if not ready.is_dir():
             return
         ensure_private_folder(folder / MESHES)
@@ -136,7 +135,7 @@ def finish_restore(folder: Path) -> None:
             os.replace(path, folder / path.name)
         sync_folder(folder / MESHES)
         sync_folder(folder)
-        _remove(ready)
+        _remove_folder(ready)
 
 
 def _unused_path(path: Path) -> Path:
@@ -154,7 +153,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
         with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
             for member in tar:
                 content = tar.extractfile(member)
-                if content is None or not (member.name == DATABASE or _ARCHIVED.fullmatch(member.name)):
+                if content is None or not (member.name == DATABASE or _ARCHIVED_FILES.fullmatch(member.name)):
                     raise LocalError("backup-damaged", "the backup contains unexpected files", "use another one")
                 path = folder / member.name
                 if path.parent != folder:
@@ -183,6 +182,6 @@ def _mark_restored(folder: Path) -> Iterator[tuple[str, str]]:
         yield stored.name, record.name if record is not None else ""
 
 
-def _remove(folder: Path) -> None:
+def _remove_folder(folder: Path) -> None:
     if folder.is_dir():
         rmtree(folder)

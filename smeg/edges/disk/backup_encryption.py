@@ -48,14 +48,14 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
     header = _HEADER.match(sealed)
     parameters = _SCRYPT_PARAMETERS.fullmatch(header[2]) if header is not None else None
     if header is None or parameters is None:
-        raise _damaged()
+        raise _damaged_error()
     cost, blocks, parallel = int(parameters[1]), int(parameters[2]), int(parameters[3])
     if 128 * cost * blocks > _MAX_MEMORY or cost < 2 or cost.bit_count() != 1 or not blocks or not 0 < parallel <= 16:
-        raise _damaged()
+        raise _damaged_error()
     body = sealed[header.end() : -_DIGEST_BYTES]
     nonce, encrypted = body[:_NONCE_BYTES], body[_NONCE_BYTES:]
     if not encrypted:
-        raise _damaged()
+        raise _damaged_error()
     key = _derive_key(passphrase, bytes.fromhex(parameters[4].decode()), cost, blocks, parallel)
     try:
         return zlib.decompress(ChaCha20Poly1305(key).decrypt(nonce, encrypted, header[0]))
@@ -74,10 +74,10 @@ def check(sealed: bytes) -> None:
     if int(header[1]) > VERSION:
         raise LocalError("backup-newer", "this backup is from a newer smegmesh", "install that version, then try again")
     if _digest(sealed[:-_DIGEST_BYTES]) != sealed[-_DIGEST_BYTES:]:
-        raise _damaged()
+        raise _damaged_error()
 
 
-def _damaged() -> LocalError:
+def _damaged_error() -> LocalError:
     return LocalError("backup-damaged", "this backup is damaged or incomplete", "use another copy")
 
 

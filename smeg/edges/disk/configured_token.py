@@ -1,4 +1,4 @@
-"""Reads the files for joining by configuration: `tokenFile`, and markers for the meshes not to join again.
+"""Supports automatic joining: reads the configured `tokenFile`, and marks the meshes not to join again.
 
 A marker is an empty file in the state folder, `stays-out.MESH_ID`, so that it can be created even on a full disk.
 """
@@ -14,7 +14,7 @@ from smeg.text_decoding import decode
 
 MAX_FILE_BYTES = 128 * 1024
 """A token may be in UTF-16, and have other text around it."""
-_PREFIX = "stays-out."
+_MARKER_PREFIX = "stays-out."
 
 
 def read_token_file(path: str) -> str:
@@ -38,10 +38,12 @@ class NoRejoinMarkers:
 
     def read(self) -> set[str]:
         with store_errors(f"read {self._folder}"):
-            return {name.removeprefix(_PREFIX) for name in os.listdir(self._folder) if name.startswith(_PREFIX)}
+            markers = (name for name in os.listdir(self._folder) if name.startswith(_MARKER_PREFIX))
+            return {name.removeprefix(_MARKER_PREFIX) for name in markers}
 
     def save(self, mesh: str, stays_out: bool) -> None:
-        path = self._folder / f"{_PREFIX}{mesh}"
+        """Create the mesh's marker if `stays_out`, and otherwise remove it."""
+        path = self._folder / f"{_MARKER_PREFIX}{mesh}"
         with store_errors(f"change {path}"):
             if stays_out:
                 path.touch(PRIVATE_FILE)

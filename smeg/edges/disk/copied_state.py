@@ -1,4 +1,4 @@
-"""Moves the keys and meshes of a state folder aside, when they are a clone's or a backup replaces them."""
+"""Moves the keys and meshes of a state folder aside, if they were cloned or a backup is to replace them."""
 
 from __future__ import annotations
 
@@ -13,16 +13,15 @@ from smeg.edges.disk.symlinks import refuse_link
 
 
 def set_aside(folder: Path) -> Path:
-    """Move them to a new folder `copy-N` in the state folder, and return its path. Raises `LocalError`.
+    """Move the state to a new folder `copy-N` in the state folder, and return its path. Raises `LocalError`.
 
-    The meshes are moved first. After a crash, the next daemon then finds unused keys that may be another host's, and
-    generates new ones."""
-    aside = next(path for number in count(1) if not ((path := folder / f"copy-{number}") / MESHES).exists())
-    with store_errors(f"move the state to {aside}"):
-        refuse_link(aside)
-        ensure_private_folder(aside)
+    The meshes move first, so that after a crash the next daemon finds only unused keys, which it replaces."""
+    target = next(path for number in count(1) if not ((path := folder / f"copy-{number}") / MESHES).exists())
+    with store_errors(f"move the state to {target}"):
+        refuse_link(target)
+        ensure_private_folder(target)
         forget_host(folder)
         for path in (folder / MESHES, folder / "identity.key", folder / "curve.key", *folder.glob(f"{DATABASE}*")):
             if path.exists():
-                path.rename(aside / path.name)
-    return aside
+                path.rename(target / path.name)
+    return target

@@ -28,15 +28,15 @@ MAX_DAMAGED = 5
 """How many damaged databases are kept."""
 
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
-_DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH})
-_UNREADABLE = frozenset({sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS})
-_ERRORS = (sqlite3.Error, UnicodeDecodeError)
+_CORRUPT_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH)
+_READ_ERROR_CODES = (sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS)
+_SQLITE_ERRORS = (sqlite3.Error, UnicodeDecodeError)
 """The exceptions that `sqlite3` raises for a damaged database. Names in it may not be valid text, and an error message
 that contains one cannot be decoded."""
-_WRITE_VERSION = 18
+_WRITE_VERSION_OFFSET = 18
 """Offset of the write version in the header of the database (https://www.sqlite.org/fileformat.html, section 1.3). 1
 stands for a journal, 2 for a write-ahead log."""
-_CACHE_SIZE = 256
+_CACHE_KIB = 256
 """The page cache, in KiB. It can be small, because everything is read only once, at the start."""
 _INSERT = "INSERT INTO documents (mesh, hash, bytes) VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
 
@@ -50,7 +50,7 @@ class DocumentTable:
     def __init__(self, path: Path, steps: Sequence[str] = MIGRATIONS) -> None:
         """`steps` are the schema migrations (`schema.py`)."""
         self._path = path
-        self._steps = steps
+        self._migrations = steps
         self._connection: sqlite3.Connection | None = None
         self._problems: list[Problem] = []
 
@@ -60,13 +60,13 @@ class DocumentTable:
             return False
         try:
             return self._connect()
-        except _ERRORS as error:
+        except _SQLITE_ERRORS as error:
             failure = self._handle_error(error)
             if failure.problem.code != "database-damaged":
                 raise failure from error
         try:
             self._connect()
-        except _ERRORS as error:
+        except _SQLITE_ERRORS as error:
             raise self._handle_error(error) from error
         return False
 
@@ -75,27 +75,27 @@ class DocumentTable:
         match their hash are dropped."""
         connection = self._open_connection()
         by_mesh: defaultdict[str, list[bytes]] = defaultdict(list)
-        broken: list[tuple[int]] = []
+        corrupt_rows: list[tuple[int]] = []
         query = "SELECT rowid, mesh, hash, bytes FROM documents WHERE ?1 IS NULL OR mesh = ?1 ORDER BY rowid"
         try:
             with closing(connection.execute(query, (mesh,))) as rows:
-                for row, owner, digest, data in rows:
-                    if isinstance(owner, str) and isinstance(data, bytes) and document_hash(data) == digest:
-                        by_mesh[owner].append(data)
+                for row, row_mesh, digest, data in rows:
+                    if isinstance(row_mesh, str) and isinstance(data, bytes) and document_hash(data) == digest:
+                        by_mesh[row_mesh].append(data)
                     else:
-                        broken.append((row,))
-        except _ERRORS as error:
+                        corrupt_rows.append((row,))
+        except _SQLITE_ERRORS as error:
             failure = self._handle_error(error)
             if failure.problem.code != "database-damaged":
                 raise failure from error
             self.open()
             return {}
-        if broken:
-            message = f"{len(broken)} documents in {self._path} were damaged and have been dropped"
+        if corrupt_rows:
+            message = f"{len(corrupt_rows)} documents in {self._path} were damaged and have been dropped"
             self._problems.append(DATABASE_DAMAGED.problem(message))
             with suppress(LocalError), self._transaction() as database:
-                database.executemany("DELETE FROM documents WHERE rowid = ?", broken)
-        return {owner: tuple(documents) for owner, documents in by_mesh.items()}
+                database.executemany("DELETE FROM documents WHERE rowid = ?", corrupt_rows)
+        return {row_mesh: tuple(documents) for row_mesh, documents in by_mesh.items()}
 
     def replace(self, mesh: str, obsolete: Iterable[bytes], documents: Iterable[bytes]) -> None:
         """Delete the documents of a mesh with these hashes (BLAKE2b-256) and add others, atomically."""
@@ -123,7 +123,7 @@ class DocumentTable:
         connection = self._open_connection()
         try:
             copy(connection, self._path, target)
-        except _ERRORS as error:
+        except _SQLITE_ERRORS as error:
             raise self._handle_error(error) from error
 
     @property
@@ -159,8 +159,8 @@ class DocumentTable:
                 os.close(os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE))
                 sync_folder(self._path.parent)
             with open(self._path, "rb") as file:
-                header = file.read(_WRITE_VERSION + 1)
-        if header[_WRITE_VERSION:] > b"\x02":
+                header = file.read(_WRITE_VERSION_OFFSET + 1)
+        if header[_WRITE_VERSION_OFFSET:] > b"\x02":
             # SQLite would open such a database and find it sound, but refuse every write.
             raise sqlite3.DatabaseError("its header is wrong")
         connection = sqlite3.connect(self._path, timeout=0.5, isolation_level=None, check_same_thread=False)
@@ -180,12 +180,12 @@ class DocumentTable:
         # Must precede the first access, so that SQLite creates no shared-memory file and keeps other processes out.
         connection.execute("PRAGMA locking_mode = EXCLUSIVE")
         version = connection.execute("PRAGMA user_version").fetchone()[0]
-        if version > len(self._steps):
-            raise newer_database_error(self._path, version, len(self._steps))
+        if version > len(self._migrations):
+            raise newer_database_error(self._path, version, len(self._migrations))
         if connection.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
             raise STORE_FAILED.error(f"cannot create a write-ahead log next to {self._path}", "remote")
         connection.execute("PRAGMA synchronous = FULL")
-        connection.execute(f"PRAGMA cache_size = -{_CACHE_SIZE}")
+        connection.execute(f"PRAGMA cache_size = -{_CACHE_KIB}")
         with suppress(sqlite3.OperationalError):
             # After an fsync error, some pages of the log may be in memory only. A checkpoint writes them anew.
             connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
@@ -195,8 +195,8 @@ class DocumentTable:
         tables = connection.execute("SELECT name FROM sqlite_schema WHERE type = 'table'").fetchall()
         if version < 0 or (version == 0 and tables):
             raise sqlite3.DatabaseError(f"no release has written version {version}")
-        if version < len(self._steps):
-            upgrade(connection, self._path, version, self._steps)
+        if version < len(self._migrations):
+            upgrade(connection, self._path, version, self._migrations)
         columns = connection.execute("SELECT name FROM pragma_table_info('documents')").fetchall()
         if columns != [("mesh",), ("hash",), ("bytes",)]:
             raise sqlite3.DatabaseError("the tables are not those of smegmesh")
@@ -215,7 +215,7 @@ class DocumentTable:
                     connection.execute("ROLLBACK")
             if connection.in_transaction:
                 self.close()
-            if isinstance(error, _ERRORS):
+            if isinstance(error, _SQLITE_ERRORS):
                 raise self._handle_error(error) from error
             raise
 
@@ -224,11 +224,11 @@ class DocumentTable:
         if isinstance(error, sqlite3.ProgrammingError | sqlite3.InterfaceError):
             raise error
         code: int | None = getattr(error, "sqlite_errorcode", None)
-        if code is None or code in _UNREADABLE or code & 0xFF in _DAMAGE:
+        if code is None or code in _READ_ERROR_CODES or code & 0xFF in _CORRUPT_CODES:
             self.close()
             with store_errors(f"move the damaged {self._path} aside"):
-                aside = self._move_aside()
-            message = f"the database {self._path} is damaged ({error}); it was renamed to {aside.name}"
+                new_path = self._move_aside()
+            message = f"the database {self._path} is damaged ({error}); it was renamed to {new_path.name}"
             failure = DATABASE_DAMAGED.error(message)
             self._problems.append(failure.problem)
             return failure
@@ -241,13 +241,13 @@ class DocumentTable:
         for number in numbers[: max(0, len(numbers) - MAX_DAMAGED + 1)]:
             for suffix in ("", "-wal"):
                 append_suffix(self._path, f".damaged-{number}{suffix}").unlink(missing_ok=True)
-        aside = append_suffix(self._path, f".damaged-{numbers[-1] + 1 if numbers else 1}")
+        new_path = append_suffix(self._path, f".damaged-{numbers[-1] + 1 if numbers else 1}")
         # Move the database first. If only its log stays behind, that is removed when the new database is made.
-        os.replace(self._path, aside)
+        os.replace(self._path, new_path)
         with suppress(FileNotFoundError):
-            os.replace(append_suffix(self._path, "-wal"), append_suffix(aside, "-wal"))
+            os.replace(append_suffix(self._path, "-wal"), append_suffix(new_path, "-wal"))
         sync_folder(self._path.parent)
-        return aside
+        return new_path
 
 
 def _rows(mesh: str, documents: Iterable[bytes]) -> list[tuple[str, bytes, bytes]]:

@@ -24,7 +24,9 @@ def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
     try:
         rows = orjson.loads((folder / FILE).read_bytes())["ended"]
         problems = [Problem(str(row["code"]), str(row["message"]), str(row["hint"])) for row in rows]
-        meshes = [EndedMesh(str(row["mesh"]), why, int(row["at"])) for row, why in zip(rows, problems, strict=True)]
+        meshes = [
+            EndedMesh(str(row["mesh"]), problem, int(row["at"])) for row, problem in zip(rows, problems, strict=True)
+        ]
     except (OSError, ValueError, LookupError, TypeError):
         return ()
     return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])
@@ -38,5 +40,5 @@ def add_ended_mesh(folder: Path, ended: EndedMesh) -> None:
 
 
 def clear_ended_meshes(folder: Path) -> None:
-    """Raises `OSError`."""
+    """Delete the file. Raises `OSError`."""
     (folder / FILE).unlink(missing_ok=True)

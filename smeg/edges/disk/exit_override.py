@@ -23,10 +23,10 @@ def read_exit_override(folder: Path) -> ExitOverride:
         return ExitOverride(use=True)
 
 
-def write_exit_override(folder: Path, switch: ExitOverride) -> None:
+def write_exit_override(folder: Path, override: ExitOverride) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
     ensure_private_folder(folder)
-    write_file(folder / _FILE, orjson.dumps(asdict(switch)) + b"\n", PRIVATE_FILE)
+    write_file(folder / _FILE, orjson.dumps(asdict(override)) + b"\n", PRIVATE_FILE)
 
 
 def _parse(fields: object) -> ExitOverride:

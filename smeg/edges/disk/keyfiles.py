@@ -30,9 +30,9 @@ KEY_LINE_BYTES = 45
 PRIVATE_FILE = 0o600
 PRIVATE_FOLDER = 0o700
 _GROUP_AND_OTHERS = 0o077
-_TEMPORARY = re.compile(r"\.(.+)\.[0-9a-f]{12}\.tmp")
-_READ = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-_CREATE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+_TEMPORARY_NAME = re.compile(r"\.(.+)\.[0-9a-f]{12}\.tmp")
+_READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+_CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 def store_failed(action: str, error: OSError) -> LocalError:
@@ -61,11 +61,9 @@ def append_suffix(path: Path, suffix: str) -> Path:
 
 
 def ensure_private_folder(path: Path) -> None:
-    """Create the folder `path` with mode 0700, or check that an existing one is private and belongs to this user or
-    root.
+    """Create a folder with mode 0700, or check that the existing one is private, and this user's or root's.
 
-    Raises `LocalError`: `folder-exposed` if it belongs to somebody else or others have any access to it,
-    `store-failed`."""
+    Raises `LocalError`: `folder-exposed` if that check fails, and `store-failed`."""
     try:
         try:
             path.mkdir(mode=PRIVATE_FOLDER, parents=True)
@@ -102,7 +100,7 @@ def sync_folder(path: Path) -> None:
 def clear_temporaries(folder: Path) -> None:
     """Remove the temporary files that interrupted writes have left in a folder. Raises `OSError`."""
     for name in os.listdir(folder):
-        if _TEMPORARY.fullmatch(name):
+        if _TEMPORARY_NAME.fullmatch(name):
             (folder / name).unlink(missing_ok=True)
 
 
@@ -119,10 +117,10 @@ def write_file(path: Path, data: bytes, mode: int) -> None:
     temporary = temporary_for(path)
     try:
         for name in os.listdir(path.parent):
-            leftover = _TEMPORARY.fullmatch(name)
+            leftover = _TEMPORARY_NAME.fullmatch(name)
             if leftover and leftover[1] == path.name:
                 path.with_name(name).unlink(missing_ok=True)
-        descriptor = os.open(temporary, _CREATE, PRIVATE_FILE)
+        descriptor = os.open(temporary, _CREATE_FLAGS, PRIVATE_FILE)
         try:
             unwritten = memoryview(data)
             while unwritten:
@@ -158,17 +156,17 @@ def read_secret(path: Path) -> Secret:
     """
     quoted = shlex.quote(str(path))
     try:
-        descriptor = os.open(path, _READ)
+        descriptor = os.open(path, _READ_FLAGS)
     except FileNotFoundError:
         raise LocalError("key-file-missing", f"there is no key file {path}", "restore it from a backup") from None
     except OSError as error:
         if error.errno in (errno.ELOOP, errno.ENXIO):
-            raise _not_regular(path) from None
+            raise _not_regular_error(path) from None
         raise store_failed(f"read the key file {path}", error) from error
     try:
         status = os.fstat(descriptor)
         if not stat.S_ISREG(status.st_mode):
-            raise _not_regular(path)
+            raise _not_regular_error(path)
         if status.st_uid not in (0, os.geteuid()):
             hint = f"run `chown {os.geteuid()} {quoted} && chmod 600 {quoted}`"
             raise LocalError("key-file-exposed", f"the key file {path} belongs to user {status.st_uid}", hint)
@@ -176,14 +174,14 @@ def read_secret(path: Path) -> Secret:
             mode = stat.S_IMODE(status.st_mode)
             message = f"the key file {path} is accessible to other users (mode {mode:04o})"
             raise LocalError("key-file-exposed", message, f"chmod 600 {quoted}")
-        return _parse(path, os.read(descriptor, KEY_LINE_BYTES + 1))
+        return _parse_key(path, os.read(descriptor, KEY_LINE_BYTES + 1))
     except OSError as error:
         raise store_failed(f"read the key file {path}", error) from error
     finally:
         os.close(descriptor)
 
 
-def _parse(path: Path, line: bytes) -> Secret:
+def _parse_key(path: Path, line: bytes) -> Secret:
     """Decode a key file. Only the canonical encoding is accepted, because base64 decoding tolerates many mistakes."""
     try:
         key = from_wireguard_text(line.decode("ascii").removesuffix("\n"))
@@ -196,6 +194,6 @@ def _parse(path: Path, line: bytes) -> Secret:
     return Secret(key)
 
 
-def _not_regular(path: Path) -> LocalError:
+def _not_regular_error(path: Path) -> LocalError:
     hint = f"replace it with a file that contains the key, then run `chmod 600 {shlex.quote(str(path))}`"
     return LocalError("key-file-exposed", f"the key file {path} is not a regular file", hint)

@@ -19,6 +19,7 @@ _SO_NETNS_COOKIE = 71
 
 
 def is_last_host(folder: Path) -> bool:
+    """Whether the folder was last used at this path, in this boot and in this network namespace."""
     try:
         return (folder / _FILE).read_bytes() == _host_fingerprint(folder)
     except OSError:

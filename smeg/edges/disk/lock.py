@@ -18,28 +18,28 @@ from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError
 
 LOCK_FILE = "lock"
-_OPEN = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
+_OPEN_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
 _ATTEMPTS = 100
 """How often to retry when the file vanishes between `open` and `flock`, because its holder has just released it."""
 _POLL_INTERVAL = 0.05
 """Seconds between two checks whether the lock is still held."""
 
 
-def wait_until_unlocked(folder: Path, seconds: float, while_removing: float = 0.0) -> None:
+def wait_until_unlocked(folder: Path, seconds: float, clean_up_seconds: float = 0.0) -> None:
     """Wait until the lock of a folder is free, because its holder may be about to exit.
 
-    The timeout is `seconds`. If the holder is `smeg-node --clean-up`, which exits by itself, it is `while_removing`.
+    The timeout is `seconds`. If the holder is `smeg-node --clean-up`, which exits by itself, it is `clean_up_seconds`.
     """
     path = folder / LOCK_FILE
-    began = time.monotonic()
+    started_at = time.monotonic()
     clean_up_pid = None
     while is_locked(folder):
         pid = _read_pid(path)
         # A process that exits loses its command line before its lock. So the holder is recognized by its pid.
         if _is_clean_up_process(pid):
             clean_up_pid = pid
-        timeout = while_removing if pid == clean_up_pid else seconds
-        if time.monotonic() >= began + timeout:
+        timeout = clean_up_seconds if pid == clean_up_pid else seconds
+        if time.monotonic() >= started_at + timeout:
             return
         time.sleep(_POLL_INTERVAL)
 
@@ -91,7 +91,7 @@ class StateLock:
     def _acquire(self) -> int:
         for _ in range(_ATTEMPTS):
             try:
-                descriptor = os.open(self._path, _OPEN, PRIVATE_FILE)
+                descriptor = os.open(self._path, _OPEN_FLAGS, PRIVATE_FILE)
             except OSError as error:
                 raise store_failed(f"open the lock file {self._path}", error) from error
             try:
@@ -151,10 +151,10 @@ def refuse_if_locked(folder: Path) -> None:
 def early_lock(folder: Path) -> Iterator[None]:
     """Hold the lock of an existing state folder during the daemon's imports, which are slow on a busy machine. This
     keeps the delayed cleanup from removing the previous daemon's interfaces. The Store reports any error later."""
-    with ExitStack() as held:
+    with ExitStack() as stack:
         with suppress(LocalError):
             if os.path.isdir(folder):
                 ensure_private_folder(folder)
                 refuse_links(folder)
-                held.enter_context(closing(StateLock(folder)))
+                stack.enter_context(closing(StateLock(folder)))
         yield

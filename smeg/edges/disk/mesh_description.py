@@ -45,12 +45,12 @@ PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
 TEMPORARY_KEYS = ("planned", "former")
 """The keys of a key rotation. Earlier versions reject them in `keys`, so each has its own field."""
 
-_DEAD_SINCE = struct.Struct(">8sq")
-"""An entry of `StoredMesh.dead_since`."""
+_FAILURE_TIME = struct.Struct(">8sq")
+"""An entry of `dead_since`: the key prefix of a failed member, and the Unix time of its failure."""
 _KEY_PREFIX = struct.Struct("8s")
-"""An entry of `StoredMesh.witnessed_deaths`."""
+"""An entry of `witnessed_deaths`: the key prefix of a member whose failure this node has observed itself."""
 _EXPIRY = struct.Struct(">q32s")
-"""An entry of `StoredMesh.expired_devices`."""
+"""An entry of `expired_devices`: the expiry time and the WireGuard key of a device."""
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
 
 
@@ -72,6 +72,7 @@ class Description(Struct, frozen=True):
     former: tuple[str, int, int]
     """The interface, port and expiry time of the former key, as in `PreviousKey`."""
     restored: int
+    """The Unix time of the last restore from a backup, or 0. While `stale`, members may have newer documents."""
     stale: bool
     dead_since: tuple[tuple[bytes, int], ...] = ()
     expired_devices: tuple[tuple[int, bytes], ...] = ()
@@ -81,14 +82,14 @@ class Description(Struct, frozen=True):
 
 def secrets(mesh: StoredMesh) -> dict[str, Secret]:
     """The secrets for the mesh's key files, by stem."""
-    seeds = {
+    by_stem = {
         "wireguard": mesh.wireguard,
         "admin": mesh.admin_seed,
         "root": mesh.root_seed,
         "planned": mesh.planned.secret if mesh.planned is not None else None,
         "former": mesh.former.secret if mesh.former is not None else None,
     }
-    return {stem: seed for stem, seed in seeds.items() if seed is not None}
+    return {stem: seed for stem, seed in by_stem.items() if seed is not None}
 
 
 def encode(mesh: StoredMesh) -> bytes:
@@ -106,9 +107,9 @@ def encode(mesh: StoredMesh) -> bytes:
         "contacts": [_contact_fields(contact) for contact in mesh.contacts],
     }
     if profile := mesh.profile.fields():
-        body["card"] = profile
+        body["card"] = profile  # The released name of the profile.
     if mesh.statics:
-        body["statics"] = [client.fields() for client in mesh.statics]
+        body["statics"] = [client.fields() for client in mesh.statics]  # The devices.
     if (planned := mesh.planned) is not None:
         body["planned"] = {"key": keys["planned"], "overlap": planned.overlap}
     if (former := mesh.former) is not None:
@@ -117,7 +118,7 @@ def encode(mesh: StoredMesh) -> bytes:
     if mesh.restored:
         body["restored"] = {"at": mesh.restored, "stale": mesh.stale}
     if mesh.dead_since:
-        body["deadSince"] = base64(b"".join(_DEAD_SINCE.pack(*entry) for entry in mesh.dead_since))
+        body["deadSince"] = base64(b"".join(_FAILURE_TIME.pack(*entry) for entry in mesh.dead_since))
     if mesh.witnessed_deaths:
         body["witnessedDeaths"] = base64(b"".join(mesh.witnessed_deaths))
     if mesh.expired_devices:
@@ -152,7 +153,7 @@ def parse(data: bytes, mesh: str) -> Description:
             "keys": {"wireguard": str(), **others} as keys,
             "admission": list(admission),
             "contacts": list(contacts),
-            **rest,
+            **optional,
         }:
             pass
         case _:
@@ -164,7 +165,7 @@ def parse(data: bytes, mesh: str) -> Description:
     has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*TEMPORARY_KEYS}
     if has_unknown_keys or len(admission) > MAX_ADMISSION or len(contacts) > MAX_CONTACTS:
         raise ValueError("mesh.json has too many keys, certificates or contacts")
-    overlap, former, temporary = _temporary_keys(rest)
+    overlap, former, temporary = _parse_rotation_keys(optional)
     return Description(
         name,
         _decode_bytes(root, KEY_BYTES),
@@ -172,27 +173,27 @@ def parse(data: bytes, mesh: str) -> Description:
         port,
         {stem: _decode_bytes(key, KEY_BYTES) for stem, key in {**keys, **temporary}.items()},
         tuple(_decode_bytes(document) for document in admission),
-        tuple(_contact(contact) for contact in contacts),
-        _profile(rest.get("card", {})),
-        read_devices(rest.get("statics", [])),
+        tuple(_parse_contact(contact) for contact in contacts),
+        _parse_profile(optional.get("card", {})),
+        read_devices(optional.get("statics", [])),
         overlap,
         former,
-        *_restored(rest.get("restored")),
-        _packed_list(rest.get("deadSince"), _DEAD_SINCE, "dead members"),
-        _packed_list(rest.get("expiredDevices"), _EXPIRY, "expired devices"),
-        _endpoints(rest.get("knownAt", [])),
-        tuple(prefix for (prefix,) in _packed_list(rest.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")),
+        *_parse_restored(optional.get("restored")),
+        _unpack_list(optional.get("deadSince"), _FAILURE_TIME, "dead members"),
+        _unpack_list(optional.get("expiredDevices"), _EXPIRY, "expired devices"),
+        _parse_endpoints(optional.get("knownAt", [])),
+        tuple(prefix for (prefix,) in _unpack_list(optional.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")),
     )
 
 
-def _packed_list(value: object, entry: struct.Struct, what: str) -> tuple[Any, ...]:
+def _unpack_list(value: object, entry: struct.Struct, what: str) -> tuple[Any, ...]:
     packed = _decode_bytes(value) if value is not None else b""
     if len(packed) % entry.size:
         raise ValueError(f"mesh.json has an invalid list of {what}")
     return tuple(entry.iter_unpack(packed))
 
 
-def _restored(value: object) -> tuple[int, bool]:
+def _parse_restored(value: object) -> tuple[int, bool]:
     match value:
         case None:
             return 0, False
@@ -201,7 +202,7 @@ def _restored(value: object) -> tuple[int, bool]:
     raise ValueError("mesh.json has an invalid time of restoring")
 
 
-def _temporary_keys(fields: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
+def _parse_rotation_keys(fields: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
     """Returns the overlap of the planned key, the details of the former key, and the public keys of both by stem."""
     overlap = 0
     former = ("", 0, 0)
@@ -237,34 +238,36 @@ def _is_port(value: object) -> bool:
     return type(value) is int and 0 <= value <= 65535
 
 
-def _profile(value: object) -> NodeProfile:
+def _parse_profile(value: object) -> NodeProfile:
     if not isinstance(value, dict):
         raise ValueError("mesh.json has an invalid profile")
     return read_profile(value)
 
 
 def _contact_fields(contact: Contact) -> dict[str, object]:
-    """The fields that `_contact` reads. Release 1.1 ignores `found`."""
+    """The fields that `_parse_contact` reads. Release 1.1 ignores `found`."""
     endpoints = [{"host": endpoint.host, "port": endpoint.port} for endpoint in contact.endpoints]
     found = {"found": {"host": contact.found.host, "port": contact.found.port}} if contact.found is not None else {}
     return {"curve": base64(contact.curve), "endpoints": endpoints, **found}
 
 
-def _contact(value: object) -> Contact:
+def _parse_contact(value: object) -> Contact:
     match value:
-        case {"curve": curve, "endpoints": list(endpoints), **rest} if len(endpoints) <= MAX_ENDPOINTS:
-            found = _endpoint(rest["found"]) if "found" in rest else None
-            return Contact(_decode_bytes(curve, KEY_BYTES), tuple(_endpoint(endpoint) for endpoint in endpoints), found)
+        case {"curve": curve, "endpoints": list(endpoints), **optional} if len(endpoints) <= MAX_ENDPOINTS:
+            found = _parse_endpoint(optional["found"]) if "found" in optional else None
+            return Contact(
+                _decode_bytes(curve, KEY_BYTES), tuple(_parse_endpoint(endpoint) for endpoint in endpoints), found
+            )
     raise ValueError("mesh.json has an invalid contact")
 
 
-def _endpoints(value: object) -> tuple[Endpoint, ...]:
+def _parse_endpoints(value: object) -> tuple[Endpoint, ...]:
     if not isinstance(value, list) or len(value) > MAX_ENDPOINTS:
         raise ValueError("mesh.json has an invalid list of endpoints")
-    return tuple(map(_endpoint, value))
+    return tuple(map(_parse_endpoint, value))
 
 
-def _endpoint(value: object) -> Endpoint:
+def _parse_endpoint(value: object) -> Endpoint:
     match value:
         case {"host": str(host), "port": int(port)} if 0 < len(host) <= 255 and _is_port(port):
             return Endpoint(host, port)

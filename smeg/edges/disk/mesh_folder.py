@@ -40,8 +40,8 @@ ENDPOINTS = "endpoints"
 """A cache of the WireGuard endpoints that worked after others had failed, newest first. Ignored if unreadable."""
 MANIFEST = "manifest.json"
 """Lists the admin-signed documents that the database should contain, so that their loss is detected."""
-_ENDPOINTS_BYTES = 64 * 1024
-_UNUSABLE_KEY = ("key-file-missing", "key-file-damaged")
+_MAX_ENDPOINTS_BYTES = 64 * 1024
+_UNUSABLE_KEY_CODES = ("key-file-missing", "key-file-damaged")
 
 
 class MeshFolder:
@@ -65,7 +65,7 @@ class MeshFolder:
             self._commit_staged_keys(description.keys)
             wireguard = read_secret(self.path / "wireguard.key")
         except LocalError as error:
-            if error.problem.code not in _UNUSABLE_KEY:
+            if error.problem.code not in _UNUSABLE_KEY_CODES:
                 raise
             raise ValueError(error.problem.message) from error
         if x25519_public(wireguard) != description.keys["wireguard"]:
@@ -97,15 +97,15 @@ class MeshFolder:
             manifest=self._read_manifest(),
         )
 
-    def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:
+    def _read_temporary_key(self, stem: str, public_keys: Mapping[str, bytes]) -> Secret | None:
         """A planned or former key. The mesh works without it, so a damaged one is treated as missing."""
-        secret = _read_key(self.path / f"{stem}.key") if stem in public else None
-        return secret if secret is not None and x25519_public(secret) == public[stem] else None
+        secret = _read_key(self.path / f"{stem}.key") if stem in public_keys else None
+        return secret if secret is not None and x25519_public(secret) == public_keys[stem] else None
 
     def _read_endpoints(self) -> tuple[Endpoint, ...]:
         try:
             with open(self.path / ENDPOINTS, "rb") as file:
-                return tuple(map(parse_endpoint, file.read(_ENDPOINTS_BYTES).decode("ascii").splitlines()))
+                return tuple(map(parse_endpoint, file.read(_MAX_ENDPOINTS_BYTES).decode("ascii").splitlines()))
         except (OSError, UnicodeDecodeError, RemoteError):
             return ()
 
@@ -128,7 +128,7 @@ class MeshFolder:
         """Whether this mesh has a root or admin key that is nowhere else. If the root key was exported, the admin key
         is not needed, because the root key can make others."""
         has_copy = any((self.path / name).exists() for name in (BACKED_UP, EXPORTED))
-        return self.is_mesh() and bool(self._authority_files()) and not has_copy
+        return self.is_mesh() and bool(self._signing_key_files()) and not has_copy
 
     def has_root_without_copy(self) -> bool:
         """Whether this mesh has a root key that is nowhere else."""
@@ -169,11 +169,11 @@ class MeshFolder:
 
     def set_aside(self, reason: str) -> Problem | None:
         """Rename a damaged folder, and return the problem. The remains of an unfinished join or removal are deleted."""
-        if not self._authority_files() and not set(os.listdir(self.path)) >= {"mesh.json", "wireguard.key"}:
+        if not self._signing_key_files() and not set(os.listdir(self.path)) >= {"mesh.json", "wireguard.key"}:
             self.remove()
             return None
-        aside = self._rename("damaged")
-        message = f"the mesh in {self.path} was not loaded ({reason}); its folder was renamed to {aside.name}"
+        new_path = self._rename("damaged")
+        message = f"the mesh in {self.path} was not loaded ({reason}); its folder was renamed to {new_path.name}"
         return MESH_DAMAGED.problem(message)
 
     def retire(self) -> Path | None:
@@ -182,7 +182,7 @@ class MeshFolder:
         if not self.path.is_dir():
             return None
         # Without `mesh.json` the mesh was never created, and no other node has ever heard of it.
-        if not self._authority_files() or not self._description.exists():
+        if not self._signing_key_files() or not self._description.exists():
             self.remove()
             return None
         kept = self._rename("left")
@@ -213,23 +213,23 @@ class MeshFolder:
             raise ValueError("it has no mesh.json") from error
         return parse(data, self.path.name)
 
-    def _commit_staged_keys(self, public: Mapping[str, bytes]) -> None:
+    def _commit_staged_keys(self, public_keys: Mapping[str, bytes]) -> None:
         """Rename the `.next` files whose keys `mesh.json` names, and remove the others. Planned and former keys
         that it no longer names are removed, too."""
         for stem, public_key in PUBLIC_KEY_OF.items():
             path = self.path / f"{stem}.key"
             staged = append_suffix(path, ".next")
             if os.path.lexists(staged):
-                if public_key(read_secret(staged)) == public.get(stem):
+                if public_key(read_secret(staged)) == public_keys.get(stem):
                     os.replace(staged, path)
                 else:
                     staged.unlink()
                 sync_folder(self.path)
-            if stem in TEMPORARY_KEYS and stem not in public and os.path.lexists(path):
+            if stem in TEMPORARY_KEYS and stem not in public_keys and os.path.lexists(path):
                 path.unlink()
                 sync_folder(self.path)
 
-    def _authority_files(self) -> set[str]:
+    def _signing_key_files(self) -> set[str]:
         """The names of the files in this folder that hold a root or admin key."""
         names = {f"{stem}.key{suffix}" for stem in ("root", "admin") for suffix in ("", ".next")}
         return set(os.listdir(self.path)) & names
@@ -237,11 +237,11 @@ class MeshFolder:
     def _rename(self, reason: str) -> Path:
         """Give the folder a name under which it is not loaded. Returns its new path."""
         number = 1
-        while os.path.lexists(aside := append_suffix(self.path, f".{reason}-{number}")):
+        while os.path.lexists(new_path := append_suffix(self.path, f".{reason}-{number}")):
             number += 1
-        os.rename(self.path, aside)
+        os.rename(self.path, new_path)
         sync_folder(self.path.parent)
-        return aside
+        return new_path
 
 
 def _read_key(path: Path, problems: list[Problem] | None = None) -> Secret | None:
@@ -249,7 +249,7 @@ def _read_key(path: Path, problems: list[Problem] | None = None) -> Secret | Non
     try:
         return read_secret(path)
     except LocalError as error:
-        if error.problem.code not in _UNUSABLE_KEY:
+        if error.problem.code not in _UNUSABLE_KEY_CODES:
             raise
         if problems is not None and error.problem.code == "key-file-damaged":
             problems.append(error.problem)

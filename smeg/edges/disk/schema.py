@@ -46,12 +46,12 @@ def copy(connection: sqlite3.Connection, path: Path, target: Path) -> None:
             temporary.unlink(missing_ok=True)
 
 
-def newer_database_error(path: Path, version: int, known: int) -> LocalError:
+def newer_database_error(path: Path, version: int, supported: int) -> LocalError:
     """The error for a database from a newer release. The hint offers a rollback if a pre-upgrade copy exists."""
-    message = f"the database {path} is from a newer smegmesh (version {version}; this program reads {known})"
+    message = f"the database {path} is from a newer smegmesh (version {version}; this program reads {supported})"
     hint = "install the newer version again"
     copies = (_COPY_SUFFIX.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
-    older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= known), default=None)
+    older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= supported), default=None)
     if older is not None:
         old, new, log = (shlex.quote(str(append_suffix(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
         hint += f"; or roll back to the copy from before the upgrade: `rm -f {log} && mv {old} {new}`"

@@ -28,11 +28,11 @@ def read_bindings(path: Path) -> dict[str, str]:
         except ValueError:
             fields = None
     match fields:
-        case {"names": dict(names)} if all(isinstance(meaning, str) for meaning in names.values()):
+        case {"names": dict(names)} if all(isinstance(target, str) for target in names.values()):
             return names
     raise STORE_FAILED.error(f"{path} is damaged", "rewritten")
 
 
-def write_bindings(path: Path, meanings: Mapping[str, str]) -> None:
+def write_bindings(path: Path, bindings: Mapping[str, str]) -> None:
     """Raises `LocalError` (`store-failed`)."""
-    write_file(path, orjson.dumps({"names": meanings}, option=orjson.OPT_SORT_KEYS) + b"\n", PRIVATE_FILE)
+    write_file(path, orjson.dumps({"names": bindings}, option=orjson.OPT_SORT_KEYS) + b"\n", PRIVATE_FILE)

@@ -96,14 +96,14 @@ class Store:
             clear_temporaries(self._folder)
             ensure_private_folder(self._meshes)
             has_meshes = any(self._meshes.glob("*/mesh.json"))
-            if self._is_replaced():
+            if self._was_replaced_by_restore():
                 # A machine restored from this node's backup has the keys now, and no remaining mesh needs them.
                 has_meshes = False
                 for name in ("identity.key", "curve.key"):
                     (self._folder / name).unlink(missing_ok=True)
-            may_be_copy = self._may_be_from_image()
-            identity = self._read_or_create_key(self._folder / "identity.key", has_meshes, may_be_copy)
-            curve = self._read_or_create_key(self._folder / "curve.key", has_meshes, may_be_copy)
+            may_be_cloned = self._keys_may_be_cloned()
+            identity = self._read_or_create_key(self._folder / "identity.key", has_meshes, may_be_cloned)
+            curve = self._read_or_create_key(self._folder / "curve.key", has_meshes, may_be_cloned)
             is_new_database = self._documents.open()
             if is_new_database and has_meshes:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
@@ -281,22 +281,22 @@ class Store:
         if not self._folder_of(mesh).is_mesh():
             raise LocalError("mesh-unknown", f"no mesh {mesh} is kept in {self._folder}", "see `smeg-cli status`")
 
-    def _is_replaced(self) -> bool:
+    def _was_replaced_by_restore(self) -> bool:
         """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
         meshes = any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json"))
         return not meshes and any(
             ended.problem.code == REPLACED_BY_RESTORE.code for ended in read_ended_meshes(self._folder)
         )
 
-    def _may_be_from_image(self) -> bool:
+    def _keys_may_be_cloned(self) -> bool:
         """Whether no mesh needs the keys, and other machines may have the same ones."""
         return all(".left-" in name for name in os.listdir(self._meshes)) and not is_last_host(self._folder)
 
-    def _read_or_create_key(self, path: Path, has_meshes: bool, may_be_copy: bool) -> Secret:
+    def _read_or_create_key(self, path: Path, has_meshes: bool, may_be_cloned: bool) -> Secret:
         """A missing key is an error if there are meshes: their certificates name the old key."""
         if os.path.lexists(path) or has_meshes:
             secret = read_secret(path)
-            if not may_be_copy:
+            if not may_be_cloned:
                 return secret
         secret = new_secret(self._entropy)
         write_secret(path, secret)

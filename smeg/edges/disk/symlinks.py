@@ -15,7 +15,7 @@ from smeg.edges.disk.volumes import PRIVATE_SUBFOLDER
 from smeg.errors import LocalError
 
 _MESH_ID = "[a-z2-7]" * 32
-_OPENED = (
+_OPENED_PATHS = (
     *("state.db", "state.db-wal", "last-host", "stays-out.*", "ended.json", "renamed", "name", "accepted-names"),
     *("exit.json", "exit.nft", "exit.nft.lifted"),
     *("shares.json", "short-names.json", "short-names-dns.json", "sysctls.json"),
@@ -34,7 +34,7 @@ def refuse_links(folder: Path) -> None:
     with store_errors(f"read the state in {folder}"):
         if folder.name == PRIVATE_SUBFOLDER:
             refuse_link(folder)
-        for pattern in _OPENED:
+        for pattern in _OPENED_PATHS:
             # `Path.glob` would leave out a link whose target is missing.
             for name in iglob(pattern, root_dir=folder, include_hidden=True):
                 refuse_link(folder / name)

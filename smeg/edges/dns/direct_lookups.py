@@ -30,7 +30,7 @@ _MAX_REMOTE_SERVERS = 6
 
 def resolve_bypassing_exit(name: str) -> tuple[str, ...]:
     """Query the configured DNS servers, bypassing the exit node. Empty on failure."""
-    return _resolve_at_first(name, [(str(server), PORT) for server in nameservers()[:_MAX_SERVERS]])
+    return _first_answer(name, [(str(server), PORT) for server in nameservers()[:_MAX_SERVERS]])
 
 
 def resolve_bypassing_cache(name: str) -> tuple[str, ...]:
@@ -38,7 +38,7 @@ def resolve_bypassing_cache(name: str) -> tuple[str, ...]:
 
     Any server that the network offers may respond, so use this only for hosts that authenticate themselves.
     """
-    return _resolve_at_first(name, islice(_remote_servers(), _MAX_REMOTE_SERVERS))
+    return _first_answer(name, islice(_remote_servers(), _MAX_REMOTE_SERVERS))
 
 
 def _remote_servers() -> Iterator[Server]:
@@ -75,7 +75,7 @@ def _is_local(server: Server) -> bool:
     return address.is_loopback or address.is_unspecified or read_local_networks().is_own(server[0])
 
 
-def _resolve_at_first(name: str, servers: Iterable[Server]) -> tuple[str, ...]:
+def _first_answer(name: str, servers: Iterable[Server]) -> tuple[str, ...]:
     for server in servers:
         found: list[str] = []
         for kind in ("A", "AAAA"):

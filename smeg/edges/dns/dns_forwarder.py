@@ -45,7 +45,7 @@ MAX_ATTEMPTS = 3
 """Concurrent sockets per query. Beyond this, the oldest is closed."""
 _MAX_MESSAGE = 65535
 _EXIT_SERVERS = [(str(address), PORT) for address in ANY_DNS_SERVER]
-_FAILURES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
+_FAILURE_RCODES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 
 OnAnswer = Callable[[bytes | None], None]
 """Receives the response, whose id differs from the query's, or None if no server responded."""
@@ -68,7 +68,7 @@ class _Lookup(Struct, eq=False):
     deadline: float = 0.0
     attempts: list[_Attempt] = field(default_factory=list)
     failure: bytes | None = None
-    """The last response with an rcode in `_FAILURES`. It is returned if no better one arrives."""
+    """The last response with an rcode in `_FAILURE_RCODES`. It is returned if no better one arrives."""
 
 
 class _Attempt(Struct, eq=False):
@@ -107,7 +107,7 @@ class DnsForwarder:
         """Forward a query (`raw` is its wire form) to the default servers or, with `exit_interface`, only to the exit
         node behind it. `done` is called once, possibly before this returns."""
         servers = _EXIT_SERVERS if exit_interface else self._resolvers()[:MAX_RESOLVERS]
-        ordered = self._by_preference(servers, now)
+        ordered = self._demoted_last(servers, now)
         self._begin(_Lookup(query, raw, tcp, done, ordered, now, exit_interface, EXIT_MARK if exit_interface else 0))
 
     def ask_by_links(
@@ -120,7 +120,7 @@ class DnsForwarder:
         now: float,
     ) -> None:
         """Forward a query to the servers in `links`, each through its interface if it has one."""
-        ordered = self._by_preference(list(links)[:MAX_RESOLVERS], now)
+        ordered = self._demoted_last(list(links)[:MAX_RESOLVERS], now)
         self._begin(_Lookup(query, raw, tcp, done, ordered, now, links=links))
 
     def ask_server(
@@ -136,7 +136,7 @@ class DnsForwarder:
 
         def finish(response: bytes | None) -> None:
             for server in route.domain.servers:
-                if self._is_silent(route, server):
+                if self._is_unresponsive(route, server):
                     self.split_dns_health.query_unanswered(route, server, now)
             done(route.rewrite_answer(response, tcp))
 
@@ -145,7 +145,7 @@ class DnsForwarder:
     def _ask_split_dns_servers(
         self, route: ToSplitDns, servers: Sequence[DnsServer], raw: bytes, tcp: bool, done: OnAnswer, now: float
     ) -> None:
-        ordered = self._by_preference([address for each in servers for address in _addresses(route, each)], now)
+        ordered = self._demoted_last([address for each in servers for address in _addresses(route, each)], now)
         on_link = [address for each in servers if route.mesh.is_local(each.host) for address in _addresses(route, each)]
         interface = route.mesh.interface
         # The fwmark keeps the query from being diverted to an exit node.
@@ -155,16 +155,18 @@ class DnsForwarder:
         test = suspect.test()
 
         def record(response: bytes | None) -> None:
-            self.split_dns_health.record_probe(suspect, response is None and self._is_silent(test, suspect.server))
+            self.split_dns_health.record_probe(
+                suspect, response is None and self._is_unresponsive(test, suspect.server)
+            )
 
         self._ask_split_dns_servers(test, [suspect.server], test.query.to_wire(), tcp=False, done=record, now=now)
 
-    def _is_silent(self, route: ToSplitDns, server: DnsServer) -> bool:
+    def _is_unresponsive(self, route: ToSplitDns, server: DnsServer) -> bool:
         """Whether all addresses of the server are demoted. False if it has none."""
         addresses = _addresses(route, server)
         return bool(addresses) and all(each in self._demoted_until for each in addresses)
 
-    def _by_preference(self, servers: Sequence[Server], now: float) -> list[Server]:
+    def _demoted_last(self, servers: Sequence[Server], now: float) -> list[Server]:
         return sorted(servers, key=lambda server: self._demoted_until.get(server, now) > now)
 
     def _begin(self, lookup: _Lookup) -> None:
@@ -184,7 +186,7 @@ class DnsForwarder:
                 continue
             except OSError:
                 self._demoted_until[attempt.server] = now + DEMOTION_TIME
-                self._give_up(attempt, now)
+                self._abandon_attempt(attempt, now)
             else:
                 self._handle_response(attempt, response, now)
 
@@ -268,20 +270,20 @@ class DnsForwarder:
 
     def _handle_response(self, attempt: _Attempt, response: bytes, now: float) -> None:
         lookup = attempt.lookup
-        rcode = _rcode(lookup.query, response) if response[:2] == attempt.id else None
+        rcode = _matching_rcode(lookup.query, response) if response[:2] == attempt.id else None
         if rcode is None:
             # Over UDP, ignore a mismatch: it may be spoofed, and the real response may still arrive.
             if lookup.tcp:
-                self._give_up(attempt, now)
+                self._abandon_attempt(attempt, now)
             return
         self._demoted_until.pop(attempt.server, None)
-        if rcode in _FAILURES:
+        if rcode in _FAILURE_RCODES:
             lookup.failure = response
-            self._give_up(attempt, now)
+            self._abandon_attempt(attempt, now)
         else:
             self._finish(lookup, response)
 
-    def _give_up(self, attempt: _Attempt, now: float) -> None:
+    def _abandon_attempt(self, attempt: _Attempt, now: float) -> None:
         lookup = attempt.lookup
         was_newest = attempt is lookup.attempts[-1]
         self._close(attempt)
@@ -315,14 +317,14 @@ def _addresses(route: ToSplitDns, server: DnsServer) -> list[Server]:
 
 def is_resolved(response: bytes | None) -> bool:
     """Whether a result of `DnsForwarder.ask` is conclusive. NXDOMAIN is; a timeout or server failure is not."""
-    return response is not None and rcode_of(response) not in _FAILURES
+    return response is not None and rcode_of(response) not in _FAILURE_RCODES
 
 
 def is_refused(response: bytes | None) -> bool:
     return response is not None and rcode_of(response) is dns.rcode.REFUSED
 
 
-def _rcode(query: dns.message.Message, response: bytes) -> dns.rcode.Rcode | None:
+def _matching_rcode(query: dns.message.Message, response: bytes) -> dns.rcode.Rcode | None:
     """None if `response` is malformed or is for another question. The id is not checked."""
     try:
         parsed = dns.message.from_wire(query.id.to_bytes(2) + response[2:], question_only=True)

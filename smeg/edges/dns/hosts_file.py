@@ -22,7 +22,7 @@ from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, WrittenLines,
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 
 _MAX_BYTES = 64 * 1024 * 1024
-_REPLACED = "another program replaced the file"
+_REPLACED_REASON = "another program replaced the file"
 BUSY_TIMEOUT = 10.0
 """Seconds after which the file is written without a lease. Some readers keep it open for a long time."""
 _PAGE = 4096
@@ -76,7 +76,7 @@ class HostsFile:
                 return True
             with open(self._path, "r+b", buffering=0) as file:
                 if not os.fstat(file.fileno()).st_nlink:
-                    raise _failed(self._path, f"{_REPLACED}, and this service still sees the old one")
+                    raise _write_error(self._path, f"{_REPLACED_REASON}, and this service still sees the old one")
                 if _try_take_lease(file):
                     self._busy_since = None
                 else:
@@ -86,16 +86,16 @@ class HostsFile:
                 self._rewrite(file, inputs)
         except OSError as error:
             # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
-            reason = f"{_REPLACED}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
-            raise _failed(self._path, reason, is_full=error.errno == ENOSPC) from error
+            reason = f"{_REPLACED_REASON}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
+            raise _write_error(self._path, reason, is_full=error.errno == ENOSPC) from error
         return True
 
     def _rewrite(self, file: FileIO, inputs: _Inputs) -> None:
         if os.fstat(file.fileno()).st_size > _MAX_BYTES:
             raise OSError(EFBIG, os.strerror(EFBIG))
-        names, taken, hostname, long_names = inputs
+        names, resolvable, hostname, fqdns = inputs
         before = file.readall()
-        after = with_names(before, names, taken, hostname, self._all_meshes, self._zone, long_names, self._own_lines)
+        after = with_names(before, names, resolvable, hostname, self._all_meshes, self._zone, fqdns, self._own_lines)
         _write_difference(file.fileno(), before, after)
         self.short_names, self._own_lines = short_names_in(after), own_lines(after)
         self._last_write = inputs, _fingerprint(os.fstat(file.fileno()))
@@ -152,8 +152,8 @@ def _write_difference(file: int, before: bytes, after: bytes) -> None:
             raise
     end = min(len(before), len(after))
     old, new = before[:end], after[:end]
-    first_difference = next((at for at in range(0, end, _PAGE) if old[at : at + _PAGE] != new[at : at + _PAGE]), end)
-    _write(file, new, first_difference)
+    changed_pages = (at for at in range(0, end, _PAGE) if old[at : at + _PAGE] != new[at : at + _PAGE])
+    _write(file, new, next(changed_pages, end))
     if len(after) < len(before):
         os.ftruncate(file, len(after))
 
@@ -167,7 +167,7 @@ def _write(file: int, content: bytes, start: int) -> None:
         start += written
 
 
-def _failed(path: str, reason: str, is_full: bool = False) -> LocalError:
+def _write_error(path: str, reason: str, is_full: bool = False) -> LocalError:
     message = f"cannot write the names of members to {path}: {reason}"
     if is_full:
         return HOSTS_FILE_UNWRITABLE.error(message, "full")

@@ -8,9 +8,9 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from itertools import islice
 from pathlib import Path
 
-_FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
+_RESOLV_CONFS = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
 """The second file lists systemd-resolved's upstream servers. The first then names only its stub resolver."""
-_NETWORK_MANAGER = Path("/run/NetworkManager/no-stub-resolv.conf")
+_NETWORK_MANAGER_CONF = Path("/run/NetworkManager/no-stub-resolv.conf")
 """Lists the servers that the network has announced, regardless of any local cache."""
 PORT = 53
 _MAXNS = 3
@@ -22,40 +22,38 @@ Server = tuple[str, int]
 
 def nameservers() -> list[IPv4Address | IPv6Address]:
     """All configured DNS servers, with loopback addresses last."""
-    found = [address for file in _FILES for address in _addresses_in(file)]
+    found = [address for file in _RESOLV_CONFS for address in _addresses_in(file)]
     return sorted(dict.fromkeys(found), key=lambda address: address.is_loopback)
 
 
-def effective_nameservers(files: tuple[Path, Path] = _FILES) -> list[IPv4Address | IPv6Address]:
+def effective_nameservers(files: tuple[Path, Path] = _RESOLV_CONFS) -> list[IPv4Address | IPv6Address]:
     """The servers that are actually queried: the C library's first three, and systemd-resolved's."""
     libc_file, resolved_file = files
     return list(dict.fromkeys((*islice(_addresses_in(libc_file), _MAXNS), *_addresses_in(resolved_file))))
 
 
-def libc_resolvers(file: Path = _FILES[0]) -> list[Server]:
+def libc_resolvers(file: Path = _RESOLV_CONFS[0]) -> list[Server]:
     """The servers in resolv.conf, in order, with the zone of link-local addresses. Defaults to 127.0.0.1."""
     return [(host, PORT) for host in dict.fromkeys(_nameserver_lines(file))] or [("127.0.0.1", PORT)]
 
 
 def announced_servers() -> list[Server]:
     """The servers in all files, also those behind a cache on this host."""
-    return [(host, PORT) for file in (*_FILES, _NETWORK_MANAGER) for host in _nameserver_lines(file)]
+    return [(host, PORT) for file in (*_RESOLV_CONFS, _NETWORK_MANAGER_CONF) for host in _nameserver_lines(file)]
 
 
 def has_resolver() -> bool:
     """Whether /etc/resolv.conf names a server. While a host is offline, it often does not."""
-    return any(_nameserver_lines(_FILES[0]))
+    return any(_nameserver_lines(_RESOLV_CONFS[0]))
 
 
 def network_manager_upstreams() -> list[Server] | None:
     """The servers that NetworkManager got from the network. None if /etc/resolv.conf is not NetworkManager's, because
     another resolver may use other servers."""
-    managed = list(_nameserver_lines(_NETWORK_MANAGER.with_name("resolv.conf")))
-    return (
-        [(host, PORT) for host in _nameserver_lines(_NETWORK_MANAGER)]
-        if managed and managed == list(_nameserver_lines(_FILES[0]))
-        else None
-    )
+    managed = list(_nameserver_lines(_NETWORK_MANAGER_CONF.with_name("resolv.conf")))
+    if not managed or managed != list(_nameserver_lines(_RESOLV_CONFS[0])):
+        return None
+    return [(host, PORT) for host in _nameserver_lines(_NETWORK_MANAGER_CONF)]
 
 
 def _addresses_in(file: Path) -> Iterator[IPv4Address | IPv6Address]:

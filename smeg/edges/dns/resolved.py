@@ -51,7 +51,6 @@ def _has_resolvectl() -> bool:
 
 
 def is_running(path: Path = SOCKET) -> bool:
-    """Whether resolved runs."""
     with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as client:
         client.setblocking(False)
         client.connect(str(path))
@@ -85,7 +84,7 @@ class ResolvedLinks:
         self._awaits_fallback = False
         self._links: dict[str, _Link] = {}
         """By mesh id."""
-        self._running: tuple[CommandSequence | root_helper.CommandsInHelper, _Link] | None = None
+        self._in_progress: tuple[CommandSequence | root_helper.CommandsInHelper, _Link] | None = None
         self._check_at = 0.0
         self._external_error = ""
         """Why the running registration is a retry without the external domains."""
@@ -109,11 +108,11 @@ class ResolvedLinks:
     @property
     def is_up_to_date(self) -> bool:
         """After `register`: whether nothing is pending or has failed."""
-        return self._running is None and not self._awaits_fallback and not self.problems
+        return self._in_progress is None and not self._awaits_fallback and not self.problems
 
     def has_pending_registration(self) -> bool:
         """Whether resolved runs, and a registration is running or still has to be started."""
-        if self._running is not None:
+        if self._in_progress is not None:
             return True
         if not (is_running(self._socket) and _has_resolvectl()):
             return False
@@ -127,8 +126,8 @@ class ResolvedLinks:
 
         A leading dot also makes a domain a search domain: with `._short.smeg`, `web` is looked up as `web._short.smeg`.
         """
-        known = self._links.get(mesh)
-        if known is None or (known.interface, known.domains, known.external) != (interface, domains, external):
+        old = self._links.get(mesh)
+        if old is None or (old.interface, old.domains, old.external) != (interface, domains, external):
             self._links[mesh] = _Link(interface, domains, external=external)
             self._check_at = 0.0
 
@@ -139,11 +138,11 @@ class ResolvedLinks:
         """Advance the running registration, or start the next, without blocking. `server` is `ADDRESS:PORT`. Returns
         the problem of a registration that has just failed."""
         problem = None
-        if self._running is not None:
-            commands, link = self._running
+        if self._in_progress is not None:
+            commands, link = self._in_progress
             if commands.poll(schedule.now):
                 problem = self._handle_result(link, commands.error, server, schedule.now)
-            if self._running is not None:
+            if self._in_progress is not None:
                 schedule.wake_at(schedule.now + POLL_EVERY)
                 return None
         if self._links and schedule.is_due(self._check_at):
@@ -166,8 +165,8 @@ class ResolvedLinks:
         return list(filter(None, errors))
 
     def close(self) -> None:
-        if self._running is not None:
-            self._running[0].close()
+        if self._in_progress is not None:
+            self._in_progress[0].close()
         if self._fallback is not None:
             self._fallback.close()
 
@@ -175,12 +174,12 @@ class ResolvedLinks:
         """Finish a registration and return its problem, or restart it without the external domains."""
         if error and link.external and not (self._external_error or self._is_reverting):
             self._external_error = f"only the mesh's own zone is registered, not the accepted domains: {error}"
-            self._running = _start_registration(link.interface, server, link.domains, now), link
+            self._in_progress = _start_registration(link.interface, server, link.domains, now), link
             return None
         error, self._external_error = error or self._external_error, ""
-        link.problem = _failure(link.interface, error) if error else None
+        link.problem = _registration_problem(link.interface, error) if error else None
         link.retry_at = now + RETRY_AFTER
-        self._running = None
+        self._in_progress = None
         # Another mesh may need a registration, too.
         self._check_at = now
         return link.problem
@@ -204,7 +203,7 @@ class ResolvedLinks:
             elif generation != link.registered or (link.problem is not None and now >= link.retry_at):
                 link.registered = generation
                 domains = () if self._is_reverting else (*link.domains, *link.external)
-                self._running = _start_registration(link.interface, server, domains, now), link
+                self._in_progress = _start_registration(link.interface, server, domains, now), link
                 return
 
 
@@ -213,13 +212,13 @@ def _run_in_helper(interface: str, server: str, domains: tuple[str, ...], now: f
 
 
 def run_registration(interface: str, server: str, domains: tuple[str, ...], now: float) -> CommandSequence:
-    return CommandSequence(_commands(_Link(interface, domains), server), TIMEOUT, now)
+    return CommandSequence(_resolvectl_commands(_Link(interface, domains), server), TIMEOUT, now)
 
 
 _start_registration = root_helper.here_or_in_helper(run_registration, _run_in_helper)
 
 
-def _commands(link: _Link, server: str) -> list[list[str]]:
+def _resolvectl_commands(link: _Link, server: str) -> list[list[str]]:
     if not link.domains:
         return [[PROGRAM, "revert", link.interface]]
     options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in link.domains]
@@ -234,7 +233,7 @@ def _commands(link: _Link, server: str) -> list[list[str]]:
     ]
 
 
-def _failure(interface: str, error: str) -> Problem:
+def _registration_problem(interface: str, error: str) -> Problem:
     message = f"cannot register this node's DNS server with systemd-resolved ({interface}): {error}"
     return RESOLVED_NOT_CONFIGURED.problem(message)
 

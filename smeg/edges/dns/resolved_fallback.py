@@ -23,7 +23,7 @@ from smeg.edges.system.commands import run
 FIXED_IN = 257
 READ_AGAIN_SECONDS = 60.0
 """The polling interval on a host at risk, because not every change of servers touches a file."""
-_FILES = ("/run/systemd/resolve/io.systemd.Resolve", "/run/systemd/resolve/resolv.conf")
+_RESOLVED_FILES = ("/run/systemd/resolve/io.systemd.Resolve", "/run/systemd/resolve/resolv.conf")
 
 
 class _Assessment(Struct, frozen=True):
@@ -45,11 +45,11 @@ def _assess(own: Collection[Server]) -> _Assessment:
 
 
 def _fingerprint() -> object:
-    changed = []
-    for file in _FILES:
+    change_times = []
+    for file in _RESOLVED_FILES:
         with suppress(OSError):
-            changed.append(os.stat(file).st_ctime_ns)
-    return changed, settings_fingerprint()
+            change_times.append(os.stat(file).st_ctime_ns)
+    return change_times, settings_fingerprint()
 
 
 class FallbackMonitor:
@@ -58,9 +58,8 @@ class FallbackMonitor:
 
     def __init__(self, own: Callable[[], Collection[Server]], warn: Callable[[str], None]) -> None:
         self.depends_on_fallback: bool | None = None
-        """Whether the host depends on fallback servers that a registration would turn off. None before `poll` has
-        returned True."""
-        self._own = own
+        """Whether the host depends on fallback servers that a registration would turn off. None at first."""
+        self._own_servers = own
         self._warn = warn
         self._error = ""
         self._executor = ThreadPoolExecutor(1, "fallback DNS servers")
@@ -74,7 +73,7 @@ class FallbackMonitor:
             if not resolved_runs:
                 self.depends_on_fallback, self._last_fingerprint = False, None
             elif (fingerprint := _fingerprint()) != self._last_fingerprint or now >= self._recheck_at:
-                self._last_fingerprint, self._running = fingerprint, self._executor.submit(_assess, self._own())
+                self._last_fingerprint, self._running = fingerprint, self._executor.submit(_assess, self._own_servers())
         elif self._running.done():
             self._apply(self._running.result(), now)
             self._running = None

@@ -19,8 +19,8 @@ from smeg.names.scopes import Scope
 
 _SERVICE = "org.freedesktop.resolve1"
 _PATH = "/org/freedesktop/resolve1"
-_GLOBAL = 0
-_LOOPBACK = 1
+_GLOBAL_INDEX = 0
+_LOOPBACK_INDEX = 1
 """Newer versions of resolved list a loopback address under this index, whichever scope has the address."""
 _UNICAST_DNS = 1
 """The bit in `ScopesMask` of a link whose DNS servers are in use."""
@@ -85,24 +85,23 @@ _INTERFACES = {_Manager: "Manager", _Link: "Link", _Delegate: "DnsDelegate"}
 
 def read_servers() -> tuple[set[Server], set[Server]]:
     """The global servers with those of all links, and the fallback servers. Raises `UnknownScopesError`."""
-    manager = _read(_Manager, _PATH)
-    return {_server(each, {}) for each in manager.servers}, {_server(each, {}) for each in manager.fallback}
+    manager = _read_properties(_Manager, _PATH)
+    return {_to_server(each, {}) for each in manager.servers}, {_to_server(each, {}) for each in manager.fallback}
 
 
 def read_scopes(own: Collection[Server]) -> list[Scope]:
-    """The scopes that resolved would have without the servers in `own`. This can take seconds. Raises
-    `UnknownScopesError`."""
-    manager = _read(_Manager, _PATH)
+    """The scopes that resolved would have without the servers in `own`. Slow. Raises `UnknownScopesError`."""
+    manager = _read_properties(_Manager, _PATH)
     # A host with containers has hundreds of links, so only the links that may have a server are read.
     candidates = {each.link for each in manager.servers} | {link for link, _, _ in manager.domains}
-    links = _read_links(candidates - {_GLOBAL, _LOOPBACK})
-    if any(each.link == _LOOPBACK for each in _global_servers(manager, links)):
+    links = _read_links(candidates - {_GLOBAL_INDEX, _LOOPBACK_INDEX})
+    if any(each.link == _LOOPBACK_INDEX for each in _global_servers(manager, links)):
         links |= _read_links(dict(socket.if_nameindex()).keys() - links.keys())
     interfaces = dict(socket.if_nameindex())
 
     def server_links(servers: list[_ListedServer], current: _ListedServer | _LinkServer) -> dict[Server, str | None]:
         current_first = sorted(servers, key=lambda each: each.address != current.address)
-        found = {_server(each, interfaces): interfaces.get(each.link) for each in current_first}
+        found = {_to_server(each, interfaces): interfaces.get(each.link) for each in current_first}
         return {server: interface for server, interface in found.items() if server not in own}
 
     def scope(index: int, servers: list[_ListedServer], state: _Manager | _Link) -> Scope:
@@ -110,7 +109,7 @@ def read_scopes(own: Collection[Server]) -> list[Scope]:
         is_default_route = isinstance(state, _Manager) or state.is_default_route
         return Scope(server_links(servers, state.current), domains, is_default_route, state.tls == "yes")
 
-    def delegated(delegate: _Delegate) -> Scope:
+    def delegate_scope(delegate: _Delegate) -> Scope:
         domains = frozenset(name.lower() for name, _ in delegate.domains)
         return Scope(
             server_links(delegate.servers, delegate.current), domains, delegate.is_default_route, manager.tls == "yes"
@@ -120,11 +119,11 @@ def read_scopes(own: Collection[Server]) -> list[Scope]:
         index: scope(index, [_ListedServer(index, each.family, each.address, each.port) for each in link.servers], link)
         for index, link in links.items()
     }
-    global_scope = scope(_GLOBAL, _global_servers(manager, links), manager)
-    delegates = [delegated(each) for each in _read_delegates()]
+    global_scope = scope(_GLOBAL_INDEX, _global_servers(manager, links), manager)
+    delegates = [delegate_scope(each) for each in _read_delegates()]
     preferred = (global_scope, *link_scopes.values(), *(each for each in delegates if each.is_default_route))
     if not any(each.servers for each in preferred):
-        global_scope = scope(_GLOBAL, manager.fallback, manager)
+        global_scope = scope(_GLOBAL_INDEX, manager.fallback, manager)
     in_use = (index for index, link in links.items() if link.protocols & _UNICAST_DNS and index in interfaces)
     return [global_scope, *(link_scopes[index] for index in in_use), *delegates]
 
@@ -139,7 +138,7 @@ def _read_delegates() -> list[_Delegate]:
         (delegates,) = msgspec.json.decode(listed.output, type=_Delegates).data
     except msgspec.DecodeError as error:
         raise UnknownScopesError(f"the output of busctl is unreadable: {error}") from None
-    return [_read(_Delegate, path) for _, path in delegates]
+    return [_read_properties(_Delegate, path) for _, path in delegates]
 
 
 def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedServer]:
@@ -148,13 +147,15 @@ def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedS
     remaining = manager.servers[::-1]
     for index, link in links.items():
         for server in link.servers:
-            forms = (_ListedServer(each, server.family, server.address, server.port) for each in (index, _LOOPBACK))
+            forms = (
+                _ListedServer(each, server.family, server.address, server.port) for each in (index, _LOOPBACK_INDEX)
+            )
             if (listed := next((form for form in forms if form in remaining), None)) is not None:
                 remaining.remove(listed)
     return remaining[::-1]
 
 
-def _server(listed: _ListedServer, interfaces: dict[int, str]) -> Server:
+def _to_server(listed: _ListedServer, interfaces: dict[int, str]) -> Server:
     address = ip_address(bytes(listed.address))
     has_zone = address.version == 6 and address.is_link_local and listed.link in interfaces
     host = f"{address}%{interfaces[listed.link]}" if has_zone else str(address)
@@ -166,14 +167,14 @@ def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
     for index in sorted(indexes):
         try:
             # D-Bus paths escape a leading digit in hexadecimal: link 12 is `_312`.
-            links[index] = _read(_Link, f"{_PATH}/link/_3{index}")
+            links[index] = _read_properties(_Link, f"{_PATH}/link/_3{index}")
         except UnknownScopesError:
             if index in dict(socket.if_nameindex()):
                 raise
     return links
 
 
-def _read(kind: type[_Properties], path: str) -> _Properties:
+def _read_properties(kind: type[_Properties], path: str) -> _Properties:
     names: list[str] = [each.encode_name for each in msgspec.structs.fields(kind)]
     interface = f"{_SERVICE}.{_INTERFACES[kind]}"
     result = run(["busctl", "--json=short", "get-property", _SERVICE, path, interface, *names])

@@ -55,7 +55,7 @@ class ShortNames:
     ) -> None:
         self._is_metered = is_metered
         self._on_result = changed
-        self._configuration = configuration
+        self._resolv_conf_path = configuration
         self._lock = Lock()
         self._cache = _Cache("")
         self._meshes: tuple[Network, ...] = ()
@@ -64,15 +64,15 @@ class ShortNames:
     def refresh(self, labels: Collection[str], meshes: Collection[Network], now: float) -> dict[str, Lookup]:
         """Return the cached results for `labels`, evict all others, and start lookups for missing and expired ones.
         Addresses in `meshes` do not count as collisions."""
-        resolv_conf = self._read_configuration()
+        resolv_conf = self._read_resolv_conf()
         with self._lock:
             if resolv_conf != self._cache.configuration:
                 self._cache = _Cache(resolv_conf)
             self._meshes = tuple(meshes)
             cache = self._cache
             results = cache.results = {label: each for label, each in cache.results.items() if label in labels}
-            cache.unclear_since = {label: at for label, at in cache.unclear_since.items() if label in labels}
-            expiry = {label: at + max(self._ttl(label), len(labels)) for label, (_, at) in results.items()}
+            cache.unclear_since = {label: when for label, when in cache.unclear_since.items() if label in labels}
+            expiry = {label: when + max(self._ttl(label), len(labels)) for label, (_, when) in results.items()}
             cache.current_until = min(expiry.values(), default=inf)
             expired = [label for label, expires_at in expiry.items() if now >= expires_at]
             missing = [label for label in labels if label not in results]
@@ -86,24 +86,24 @@ class ShortNames:
     def is_current(self, now: float) -> bool:
         """Whether another call of `refresh` with the same names would change nothing."""
         cache = self._cache
-        return now < cache.current_until and self._read_configuration() == cache.configuration
+        return now < cache.current_until and self._read_resolv_conf() == cache.configuration
 
     def close(self) -> None:
         """Start no further lookups."""
         with self._lock:
             self._cache = _Cache("")
 
-    def _read_configuration(self) -> str:
+    def _read_resolv_conf(self) -> str:
         try:
-            return self._configuration.read_text(errors="replace")
+            return self._resolv_conf_path.read_text(errors="replace")
         except OSError:
             return ""
 
     def _ttl(self, label: str) -> float:
-        result, at = self._cache.results[label]
+        result, when = self._cache.results[label]
         if result is not Lookup.UNCLEAR:
             return METERED_CACHE_TIME if self._is_metered else CACHE_TIME
-        unclear_for = at - self._cache.unclear_since[label]
+        unclear_for = when - self._cache.unclear_since[label]
         return min(RETRY_AFTER + unclear_for, METERED_RETRY_AFTER) if self._is_metered else RETRY_AFTER
 
     def _look_up_waiting(self) -> None:

@@ -83,7 +83,7 @@ class UpstreamReader:
 
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:
         self._configured = configured
-        self._own = own
+        self._own_servers = own
         self._latest = Upstream()
         self._valid_until: float | None = None
         self._executor = ThreadPoolExecutor(1, "upstream DNS servers")
@@ -93,15 +93,16 @@ class UpstreamReader:
     def when_known(self, callback: Callable[[Upstream, float], None], now: float) -> None:
         """Call `callback` with the servers and the time, now or from a later `act`. The caller must bound the queue."""
         if self._configured:
-            scopes = (_default_scope(self._configured).without(self._own()),)
+            scopes = (_default_scope(self._configured).without(self._own_servers()),)
             callback(Upstream(scopes, scopes), now)
         elif self._valid_until is not None and now < self._valid_until:
             callback(self._latest, now)
         else:
             self._waiting.append(callback)
-            self._running = self._running or self._executor.submit(read_upstream, self._own())
+            self._running = self._running or self._executor.submit(read_upstream, self._own_servers())
 
     def forget(self) -> None:
+        """Invalidate the cache."""
         self._valid_until = None
 
     def act(self, schedule: Schedule) -> None:

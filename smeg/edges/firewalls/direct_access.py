@@ -28,7 +28,7 @@ from smeg.problems.routes import CONTAINERS_BLOCKED
 
 MAX_NAMED = 3
 _OPTION = re.compile(r'(! )?(-[\w-]+)((?: (?:"[^"]*"|[^-!\s]\S*))*)')
-_WITHOUT_EFFECT = ("-A", "-m", "--comment")
+_IGNORED_OPTIONS = ("-A", "-m", "--comment")
 _PROTOCOLS = ("tcp", "udp", "sctp", "icmp", "icmpv6", "icmp6", "l4proto")
 
 
@@ -37,14 +37,14 @@ class _Rule(Struct):
     destination: Network | None = None
     interfaces: tuple[str, ...] = ()
     """Input interface names, which may end with the wildcard `*`."""
-    excepts_interfaces: bool = False
+    negates_interfaces: bool = False
     has_protocol: bool = False
     """Whether it applies only to one protocol or port. Docker 28.0 has a rule for each published port."""
     has_other_conditions: bool = False
 
     def applies_to(self, interface: str) -> bool:
         is_named = any(fnmatchcase(interface, each) for each in self.interfaces)
-        return not self.interfaces or is_named != self.excepts_interfaces
+        return not self.interfaces or is_named != self.negates_interfaces
 
     def may_accept(self, interface: str, destination: Network) -> bool:
         """Whether this accept rule may match. Unknown conditions are assumed to match, but a rule for one protocol
@@ -54,7 +54,7 @@ class _Rule(Struct):
 
 
 class DirectAccessCheck:
-    """`check` updates `problems`. The firewalls are parsed again only after they have changed."""
+    """Reports the blocked subnets in `problems`. The firewalls are parsed again only after they have changed."""
 
     def __init__(self) -> None:
         self.problems: list[Problem] = []
@@ -64,14 +64,14 @@ class DirectAccessCheck:
         self._chains: dict[str, list[_Rule]] = {}
         """The rules of each prerouting chain that can drop packets, by the command that lists the chain."""
 
-    def check(self, offered: Mapping[str, Collection[Network]]) -> None:
-        """`offered` has the subnets that this host shares or advertises, by mesh interface."""
-        if any(offered.values()):
+    def check(self, shared_subnets: Mapping[str, Collection[Network]]) -> None:
+        """Update `problems` for the subnets that this host shares or advertises, given by mesh interface."""
+        if any(shared_subnets.values()):
             self._refresh()
         blocked = [
             (listing, interface, network, destination)
             for listing, rules in self._chains.items()
-            for interface, networks in offered.items()
+            for interface, networks in shared_subnets.items()
             for destination in (_dropped_destinations(rules, interface) if networks else ())
             for network in networks
             if _overlap(network, destination)
@@ -80,13 +80,13 @@ class DirectAccessCheck:
 
     def _refresh(self) -> None:
         try:
-            if (present := fingerprint("raw")) == self._fingerprint:
+            if (current := fingerprint("raw")) == self._fingerprint:
                 return
             chains, self.unreadable = read_prerouting_chains()
         except LocalError as error:
             self.unreadable = [error.problem.message]
             return
-        self._fingerprint = None if self.unreadable else present
+        self._fingerprint = None if self.unreadable else current
         self._chains = {_list_command(chain): _rules(chain) for chain in chains if chain.families and chain.drops}
 
 
@@ -96,13 +96,13 @@ def _overlap(one: Network, other: Network) -> bool:
 
 def _dropped_destinations(rules: Iterable[_Rule], interface: str) -> Iterator[Network]:
     """The destinations that Docker-style rules drop for packets from `interface`, with no accept rule before."""
-    accepting: list[_Rule] = []
+    earlier_accepts: list[_Rule] = []
     for rule in (each for each in rules if each.applies_to(interface)):
-        is_like_dockers = rule.verdict == "drop" and rule.excepts_interfaces and not rule.has_other_conditions
+        is_like_dockers = rule.verdict == "drop" and rule.negates_interfaces and not rule.has_other_conditions
         if rule.verdict in ("accept", "return"):
-            accepting.append(rule)
+            earlier_accepts.append(rule)
         elif is_like_dockers and (destination := rule.destination) is not None:
-            if any(each.may_accept(interface, destination) for each in accepting):
+            if any(each.may_accept(interface, destination) for each in earlier_accepts):
                 continue
             yield destination
 
@@ -138,12 +138,12 @@ def _parse_iptables(text: str) -> _Rule:
         if option == "-j":
             rule.verdict = value.lower()
         elif option == "-i":
-            rule.interfaces, rule.excepts_interfaces = (value.replace("+", "*"),), bool(negation)
+            rule.interfaces, rule.negates_interfaces = (value.replace("+", "*"),), bool(negation)
         elif option == "-d" and not negation:
             _set_destination(rule, value)
         elif option in ("-p", "--dport"):
             rule.has_protocol = True
-        elif option not in _WITHOUT_EFFECT:
+        elif option not in _IGNORED_OPTIONS:
             rule.has_other_conditions = True
     return rule
 
@@ -169,7 +169,7 @@ def _add_match(rule: _Rule, match: Mapping[str, Any]) -> None:
     values = right.get("set", [right]) if isinstance(right, dict) else [right]
     names = [each for each in values if isinstance(each, str) and not each.startswith("@")]
     if key in ("iif", "iifname") and names == values:
-        rule.interfaces, rule.excepts_interfaces = tuple(names), match["op"] == "!="
+        rule.interfaces, rule.negates_interfaces = tuple(names), match["op"] == "!="
     elif payload.get("field") == "daddr" and match["op"] == "==":
         prefix = right.get("prefix") if isinstance(right, dict) else None
         _set_destination(rule, f"{prefix['addr']}/{prefix['len']}" if prefix else str(right))

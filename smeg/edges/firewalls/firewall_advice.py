@@ -20,29 +20,31 @@ _FIREWALLD_PING_RULE = 'rule family="ipv6" icmp-type name="echo-request" accept'
 def active_firewalls(
     ports: Collection[Port],
     closed: Collection[Port],
-    dialled: Collection[Port],
+    remote_ports: Collection[Port],
     meshes: Collection[str],
     links: Collection[str],
 ) -> tuple[tuple[Firewall, ...], tuple[str, ...]]:
     """Returns the firewalls that can drop packets, and the errors for those that could not be read.
 
-    `ports` are this host's listening ports, and `closed` those that members could not reach. `dialled` are the remote
-    ports that it connects to. `meshes` are the mesh interfaces, and `links` the other ingress interfaces."""
+    `ports` are this host's listening ports, and `closed` those that members could not reach. `remote_ports` are those
+    that it connects to. `meshes` are the mesh interfaces, and `links` the other ingress interfaces."""
     chains, unreadable = read_filters((*INCOMING, *OUTGOING))
     by_manager: dict[str, list[FilterChain]] = defaultdict(list)
     for chain in chains:
         by_manager[chain.manager].append(chain)
     found = []
-    for manager, its_chains in by_manager.items():
-        incoming = [chain for chain in its_chains if chain.hook in INCOMING and chain.drops]
-        outgoing = [chain for chain in its_chains if chain.hook in OUTGOING and chain.drops_by_default]
+    for manager, managed_chains in by_manager.items():
+        incoming = [chain for chain in managed_chains if chain.hook in INCOMING and chain.drops]
+        outgoing = [chain for chain in managed_chains if chain.hook in OUTGOING and chain.drops_by_default]
         if incoming or outgoing:
             open_commands = {
                 port: _open_port_commands(manager, _blocking_chains(incoming, port, port in closed), port, links)
                 for port in ports
             }
             pings = {mesh: tuple(dict.fromkeys(_allow_pings_commands(manager, incoming, mesh))) for mesh in meshes}
-            allow_out = (command for port in dialled for command in _allow_outgoing_commands(manager, outgoing, port))
+            allow_out = (
+                command for port in remote_ports for command in _allow_outgoing_commands(manager, outgoing, port)
+            )
             is_default_deny = any(chain.hook == "input" and chain.drops_by_default for chain in incoming)
             found.append(Firewall(manager, is_default_deny, open_commands, pings, tuple(dict.fromkeys(allow_out))))
     return tuple(found), tuple(unreadable)
@@ -64,21 +66,23 @@ def _open_port_commands(manager: str, chains: list[FilterChain], port: Port, lin
             return (f"ufw allow {number}/{protocol}",)
         case "firewalld":
             zones = dict.fromkeys(zone_of(link) for link in links)
-            return tuple(command for zone in zones for command in _in_zone(zone, f"--add-port={number}/{protocol}"))
-    return tuple(_insert(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}") for chain in chains)
+            return tuple(
+                command for zone in zones for command in _zone_commands(zone, f"--add-port={number}/{protocol}")
+            )
+    return tuple(_insertion(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}") for chain in chains)
 
 
 def _allow_pings_commands(manager: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
     """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
     if manager == "firewalld":
-        yield from _in_zone(zone_of(mesh), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
+        yield from _zone_commands(zone_of(mesh), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
     if manager in ("firewalld", "ufw"):
         return
     for chain in chains:
         is_ipv4_only = chain.name.startswith("ip ") or chain.program in ("iptables", "iptables-legacy")
         if not is_ipv4_only:
             condition = f"iifname {mesh} icmpv6 type echo-request"
-            yield _insert(chain, condition, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
+            yield _insertion(chain, condition, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
 
 
 def _allow_outgoing_commands(manager: str, chains: Iterable[FilterChain], port: Port) -> Iterator[str]:
@@ -89,15 +93,15 @@ def _allow_outgoing_commands(manager: str, chains: Iterable[FilterChain], port: 
         if manager == "ufw":
             yield f"ufw allow out {number}/{protocol}"
         else:
-            yield _insert(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}")
+            yield _insertion(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}")
 
 
-def _in_zone(zone: str, change: str) -> list[str]:
+def _zone_commands(zone: str, change: str) -> list[str]:
     """The commands that make a change at once and permanently."""
     return [f"firewall-cmd --zone={zone} {change}", f"firewall-cmd --permanent --zone={zone} {change}"]
 
 
-def _insert(chain: FilterChain, nft_match: str, iptables_match: str) -> str:
+def _insertion(chain: FilterChain, nft_match: str, iptables_match: str) -> str:
     """The command that inserts a rule at the head of the chain, where no final `reject` can shadow it."""
     if chain.program == "nft":
         return f"nft insert rule {chain.name} {nft_match} accept"

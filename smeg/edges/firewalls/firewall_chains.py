@@ -29,7 +29,7 @@ _DROPS = re.compile(r'"(?:drop|reject)":|"name":"(?:DROP|REJECT)"|-j (?:DROP|REJ
 _HAS_CONDITION = re.compile(r'"(?:match|vmap)":|"type":"match","name":"(?!comment)|(?: !)? -[^mjA-] |-m (?!comment )')
 """Matches a rule that applies only to some packets."""
 _JUMP_TARGET = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
-_COUNTED = re.compile(r'"packets":\d+,"bytes":\d+')
+_COUNTER_VALUES = re.compile(r'"packets":\d+,"bytes":\d+')
 """Matches the values of a counter. Without them, the text of a rule stays the same while packets pass."""
 _COMMENT = re.compile(r'--comment (?:"([^"]*)"|(\S+))')
 _COUNTERS_AND_DATES = re.compile(r"^#.*|\[\d+:\d+\]", re.MULTILINE)
@@ -92,9 +92,8 @@ class FilterChain(Struct, frozen=True):
 
     @property
     def writable_view(self) -> FilterChain:
-        """The chain as seen by the tool that can safely add any rule to it. Where iptables is not installed, as in a
-        container, nft lists the host's iptables chains. But a `ct state` rule from nft makes them unreadable for
-        iptables."""
+        """The chain as the tool sees it that can safely add any rule. Without iptables, as in a container, nft lists
+        the host's iptables chains, but a `ct state` rule from nft would make them unreadable for iptables."""
         table, _, name = self.name.rpartition(" ")
         program = {"ip filter": "iptables", "ip6 filter": "ip6tables"}.get(table)
         if program and name in ("FORWARD", "INPUT") and (self._mentions('"xt"') or self.manager in ("Docker", "ufw")):
@@ -103,9 +102,9 @@ class FilterChain(Struct, frozen=True):
 
     def accepts(self, protocol: str, port: int) -> bool:
         """Whether a rule accepts packets to this port. The rule may have further conditions."""
-        by_json = rf'"protocol":"{protocol}".*\b{port}\b.*"accept"'
-        by_options = rf"-p {protocol} .*\b{port}\b.* -j ACCEPT"
-        accepting = re.compile(f"{by_json}|{by_options}")
+        nft_pattern = rf'"protocol":"{protocol}".*\b{port}\b.*"accept"'
+        iptables_pattern = rf"-p {protocol} .*\b{port}\b.* -j ACCEPT"
+        accepting = re.compile(f"{nft_pattern}|{iptables_pattern}")
         return any(accepting.search(text) for text in self.reachable_rules)
 
     def _mentions(self, word: str) -> bool:
@@ -133,8 +132,7 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
             continue
         chains += _read_iptables(program, listing.output)
         if "nf_tables" in listing.output.partition("\n")[0]:
-            # This variant of iptables stores its rules in nftables. Only iptables itself may change them, or it cannot
-            # read them any more.
+            # iptables-nft keeps its rules in nftables, but can no longer read them after nft has changed them.
             iptables_tables.add("ip filter" if family == 4 else "ip6 filter")
     if find_program("nft"):
         skipped = {name for name, family in (("ip", 4), ("ip6", 6)) if family not in families}
@@ -171,7 +169,7 @@ def fingerprint(legacy_table: str) -> Fingerprint:
 
 
 def _legacy_listings(table: str) -> Iterator[tuple[str, CommandResult]]:
-    """Listing a table that does not exist would create it."""
+    """Yield (program, listing) for each legacy iptables with this table. Listing a missing one would create it."""
     for program, family in _IPTABLES:
         if program.endswith("-legacy") and find_program(f"{program}-save") and has_legacy(family, table):
             yield program, run([f"{program}-save", "-t", table])
@@ -224,7 +222,7 @@ def _rules_of_table(table: str, chains: Iterable[Mapping[str, Any]]) -> tuple[di
             entries += more
     rules: dict[str, list[FilterRule]] = defaultdict(list)
     for rule in (entry["rule"] for entry in entries if "rule" in entry):
-        text = _COUNTED.sub("", orjson.dumps(rule.get("expr") or []).decode())
+        text = _COUNTER_VALUES.sub("", orjson.dumps(rule.get("expr") or []).decode())
         rules[_chain_name(rule, rule["chain"])].append(FilterRule(text, rule.get("comment", ""), rule["handle"]))
     return rules, ""
 
@@ -266,7 +264,10 @@ def _reachable_rules(
     while pending:
         for rule in rules.get(pending.pop(), ()):
             lines.append(rule.text)
-            further = {full_name(one or other) for one, other in _JUMP_TARGET.findall(rule.text)} - visited
-            visited |= further
-            pending += further
+            new_targets = {
+                full_name(nft_target or iptables_target)
+                for nft_target, iptables_target in _JUMP_TARGET.findall(rule.text)
+            } - visited
+            visited |= new_targets
+            pending += new_targets
     return tuple(lines)

@@ -103,7 +103,8 @@ def interface_of(rule: FilterRule) -> str:
 
 
 def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleChange]:
-    """Stateful rules go through `writable_view`. iptables can read nft's rules with only interfaces and addresses."""
+    """The changes that insert these rules. If any uses conntrack, an iptables chain is changed with iptables itself
+    (`writable_view`), because iptables cannot read such a rule from nft."""
     is_stateful = any(rule.established or rule.redirected_to for rule in rules)
     return [_insertion(chain.writable_view if is_stateful else chain, rule) for rule in rules]
 
@@ -124,8 +125,7 @@ def deletion(chain: FilterChain, rule: FilterRule) -> RuleChange:
 def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
     """The command with which the owner adds a rule; empty if none is needed.
 
-    The rule is not limited to a family, because smegmesh leaves a chain alone for both once the owner's rules name the
-    interface."""
+    The rule covers both families, because smegmesh adds none for either once the owner's rules name the interface."""
     if chain.manager == "ufw":
         return rule.ufw()
     return shlex.join(_insertion(chain.writable_view, replace(rule, comment="", family=None)).command)
@@ -140,13 +140,14 @@ def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]
     if opening.between_members:
         yield AcceptRule(f"{name} to members", interface, f"{MESH_PREFIX}*")
         yield AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface)
-    if opening.beyond:
+    if opening.beyond:  # From members to networks outside the meshes, and the replies.
         yield AcceptRule(f"{name} out", interface)
+        # For `guarded` networks, smegmesh's own table drops all but replies, so no conntrack rule is needed here.
         if opening.guarded and chain.writable_view != chain:
             yield from (AcceptRule(f"{name} answers of {each}", "", interface, each) for each in opening.guarded)
         else:
             yield AcceptRule(f"{name} answers", "", interface, established=True)
-    for network in opening.behind:
+    for network in opening.behind:  # Shared subnets, whose hosts may connect into the mesh.
         if network.prefixlen:
             yield AcceptRule(f"{name} from {network}", "", interface, network)
 
@@ -160,8 +161,8 @@ def _input_rules(opening: Opening) -> Iterator[AcceptRule]:
 
 
 def _owners_rules(chain: FilterChain) -> list[str]:
-    ours = {rule.text for rule in added_rules(chain)}
-    return [text for text in chain.reachable_rules if text not in ours]
+    added = {rule.text for rule in added_rules(chain)}
+    return [text for text in chain.reachable_rules if text not in added]
 
 
 def _mentions_interface(text: str, interface: str) -> bool:
@@ -184,7 +185,7 @@ def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
             if to_port.search(text) and not _NAMES_INTERFACE.search(text):
                 return True
         elif _mentions_interface(text, rule.in_interface):
-            only_interface = text.count('"match":') == 1 or re.fullmatch(r"-A \S+ -i \S+ -j ACCEPT", text)
-            if only_interface or to_port.search(text):
+            matches_only_interface = text.count('"match":') == 1 or re.fullmatch(r"-A \S+ -i \S+ -j ACCEPT", text)
+            if matches_only_interface or to_port.search(text):
                 return True
     return False

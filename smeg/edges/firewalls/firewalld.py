@@ -21,15 +21,15 @@ from smeg.edges.system.root_requests import EnsurePolicy, PolicyOpening
 from smeg.model.host_setup.firewall_openings import Opening
 
 POLICY = "smegmesh"
-_CREATE = (
+_CREATE_POLICY_ARGUMENTS = (
     ["--permanent", f"--new-policy={POLICY}"],
     ["--permanent", f"--policy={POLICY}", "--add-ingress-zone=ANY"],
     ["--permanent", f"--policy={POLICY}", "--add-egress-zone=ANY"],
 )
 RELOAD = "--reload"
-_TIMEOUT = 20.0
+_COMMAND_TIMEOUT = 20.0
 """The timeout of one `firewall-cmd`, in seconds. firewalld does not respond while it reloads."""
-_POLICY_SECONDS = 6 * _TIMEOUT
+_POLICY_SECONDS = 6 * _COMMAND_TIMEOUT
 """The time that the root helper has for all commands of one `Policy.ensure`."""
 _MAX_RULES = 256
 """firewalld becomes slow with many rules. Further ones are left to the user."""
@@ -54,11 +54,11 @@ class Policy:
         present, error = self._set_rules(set(wanted[:_MAX_RULES]), manage and is_alone)
         self._missing = {opening: [rule for rule in rules if rule not in present] for opening, rules in needed.items()}
         interfaces = sorted({opening.interface for opening, rules in needed.items() if rules})
-        outside = [interface for interface in interfaces if not _is_in_zone(interface)]
+        zoneless = [interface for interface in interfaces if not _is_in_zone(interface)]
         # firewalld 2 applies policies only between interfaces that were added to a zone.
-        failures = {each: _add_to_zone(each) for each in outside} if manage else {}
-        still_outside = [each for each in outside if not manage or failures[each]]
-        self._without_zone = set(still_outside) if still_outside and _requires_explicit_zones() else set()
+        failures = {each: _add_to_zone(each) for each in zoneless} if manage else {}
+        still_zoneless = [each for each in zoneless if not manage or failures[each]]
+        self._without_zone = set(still_zoneless) if still_zoneless and _requires_explicit_zones() else set()
         return error or next(filter(None, failures.values()), "")
 
     def commands_for_user(self, opening: Opening) -> list[str]:
@@ -72,16 +72,16 @@ class Policy:
     def _set_rules(self, wanted: set[str], remove_unknown: bool) -> tuple[set[str], str]:
         """Returns the rules that the policy has afterwards, and an error message."""
         listing = [f"--policy={POLICY}", "--list-rich-rules"]
-        listed = run(["firewall-cmd", *listing], timeout=_TIMEOUT)
+        listed = run(["firewall-cmd", *listing], timeout=_COMMAND_TIMEOUT)
         if not listed.worked:
             if not wanted:
                 return set(), ""
-            if error := _make_policy():
+            if error := _create_policy():
                 return set(), error
         present = _parse_rules(listed.output)
         obsolete = (present & self._added) - wanted
         if remove_unknown and (unknown := present - self._added - wanted):
-            permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_TIMEOUT)
+            permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_COMMAND_TIMEOUT)
             obsolete |= unknown - _parse_rules(permanent.output) if permanent.worked else set()
         self._added = obsolete | (self._added & wanted) | (wanted - present)
         # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
@@ -114,21 +114,20 @@ def _for_helper(opening: Opening) -> PolicyOpening:
 
 def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
     """The rich rules that accept the packets of one opening. `openings` provides the networks of all meshes."""
-    own = _collapsed(opening.routed)
-    pairs: list[tuple[Network, Network | None]] = []
+    own_networks = _collapsed(opening.routed)
+    pairs: list[tuple[Network, Network | None]] = []  # (source, destination), where None means any.
     if opening.between_members:
         routed = [network for other in openings if other.family == opening.family for network in other.routed]
-        inside = _collapsed(routed)
-        pairs += [*product(inside, own), *product(own, inside)]
+        all_mesh_networks = _collapsed(routed)
+        pairs += [*product(all_mesh_networks, own_networks), *product(own_networks, all_mesh_networks)]
         if any(network.prefixlen == 0 for network in routed):
-            pairs += product(own, [None])
-    if opening.beyond:
-        pairs += product(own, [None])
-    pairs += product(_collapsed(opening.behind), own)
+            pairs += product(own_networks, [None])
+    if opening.beyond:  # From members to networks outside the meshes.
+        pairs += product(own_networks, [None])
+    pairs += product(_collapsed(opening.behind), own_networks)  # From shared subnets into the mesh.
     to_anywhere = {source for source, to in pairs if to is None}
-    return list(
-        dict.fromkeys(_rich_rule(source, to) for source, to in pairs if to is None or source not in to_anywhere)
-    )
+    needed = (_rich_rule(source, to) for source, to in pairs if to is None or source not in to_anywhere)
+    return list(dict.fromkeys(needed))
 
 
 def _collapsed(networks: Collection[Network]) -> list[Network]:
@@ -141,25 +140,25 @@ def _collapsed(networks: Collection[Network]) -> list[Network]:
 
 def _change_rules(option: str, rules: Collection[str]) -> str:
     changes = [f"{option}={rule}" for rule in sorted(rules)]
-    return run(["firewall-cmd", f"--policy={POLICY}", *changes], timeout=_TIMEOUT).error if changes else ""
+    return run(["firewall-cmd", f"--policy={POLICY}", *changes], timeout=_COMMAND_TIMEOUT).error if changes else ""
 
 
 def _is_in_zone(interface: str) -> bool:
-    return run(["firewall-cmd", f"--get-zone-of-interface={interface}"], timeout=_TIMEOUT).worked
+    return run(["firewall-cmd", f"--get-zone-of-interface={interface}"], timeout=_COMMAND_TIMEOUT).worked
 
 
 def _requires_explicit_zones() -> bool:
-    return not run(["firewall-cmd", "--version"], timeout=_TIMEOUT).output.startswith(("0.", "1."))
+    return not run(["firewall-cmd", "--version"], timeout=_COMMAND_TIMEOUT).output.startswith(("0.", "1."))
 
 
 def _add_to_zone(interface: str) -> str:
     """Add an interface to the default zone, whose rules apply to it anyway. Returns an error message, or nothing."""
-    return run(["firewall-cmd", f"--add-interface={interface}"], timeout=_TIMEOUT).error
+    return run(["firewall-cmd", f"--add-interface={interface}"], timeout=_COMMAND_TIMEOUT).error
 
 
 def _commands_for_rules(rules: Iterable[str]) -> list[str]:
     exists = run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked
-    create = [] if exists else [f"firewall-cmd {' '.join(arguments)}" for arguments in _CREATE]
+    create = [] if exists else [f"firewall-cmd {' '.join(arguments)}" for arguments in _CREATE_POLICY_ARGUMENTS]
     added = " ".join(f"--add-rich-rule='{rule}'" for rule in rules)
     return [*create, f"firewall-cmd --permanent --policy={POLICY} {added}"]
 
@@ -175,15 +174,15 @@ def _parse_rules(listed: str) -> set[str]:
     return {line.strip() for line in listed.splitlines() if line.strip()}
 
 
-def _make_policy() -> str:
+def _create_policy() -> str:
     if not run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked:
-        for arguments in _CREATE:
+        for arguments in _CREATE_POLICY_ARGUMENTS:
             if error := run(["firewall-cmd", *arguments]).error:
                 return error
     if _has_unsaved_changes():
         return "firewalld has to be reloaded, which would undo changes that were not made permanent"
     zones = _zones_of_interfaces()
-    if error := run(["firewall-cmd", RELOAD], timeout=_TIMEOUT).error:
+    if error := run(["firewall-cmd", RELOAD], timeout=_COMMAND_TIMEOUT).error:
         return error
     # A reload forgets the zones of interfaces, unless they are permanent or NetworkManager knows them.
     for interface, zone in sorted(zones.items() - _zones_of_interfaces().items()):
@@ -201,19 +200,19 @@ def _zones_of_interfaces() -> dict[str, str]:
 def _has_unsaved_changes() -> bool:
     """Whether a reload would change any zone or policy that is in use. True if that is unknown."""
     options = ("--list-all-zones", "--list-all-policies")
-    commands = [["firewall-cmd", *which, option] for option in options for which in ([], ["--permanent"])]
+    commands = [["firewall-cmd", *scope, option] for option in options for scope in ([], ["--permanent"])]
     # Each listing takes about a second.
     with ThreadPoolExecutor(len(commands)) as pool:
-        listings = list(pool.map(partial(run, timeout=_TIMEOUT), commands))
+        listings = list(pool.map(partial(run, timeout=_COMMAND_TIMEOUT), commands))
     if not all(listing.worked for listing in listings):
         return True
-    settings = [_settings(listing.output) for listing in listings]
+    settings = [_parse_settings(listing.output) for listing in listings]
     pairs = zip(settings[::2], settings[1::2], strict=True)
     return any(permanent.get(name) != each for running, permanent in pairs for name, each in running.items())
 
 
-def _settings(listed: str) -> dict[str, list[str]]:
-    """The sorted settings of each zone or policy. Interfaces are omitted, because `_make_policy` restores them."""
+def _parse_settings(listed: str) -> dict[str, list[str]]:
+    """The sorted settings of each zone or policy. Interfaces are omitted, because `_create_policy` restores them."""
     found: dict[str, list[str]] = {}
     for section in re.split(r"\n(?=\S)", listed.strip()):
         name, *lines = section.split("\n")

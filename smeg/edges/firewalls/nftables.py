@@ -14,19 +14,19 @@ from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.netlink.requests import GET, Netlink, text_attribute
 from smeg.edges.system.commands import run
 
-_LOAD = ("nft", "-f", "-")
-_COUNT_OF_ELEMENTS = re.compile(r"[ \t]*# count \d+")
+_LOAD_COMMAND = ("nft", "-f", "-")
+_ELEMENT_COUNT = re.compile(r"[ \t]*# count \d+")
 _DYNAMIC_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
 TIMEOUT_SECONDS = 45.0
 """On a slow machine, the first table has to wait until the kernel has loaded its modules. The timeout has to stay below
 the time after which an actor counts as stuck."""
 # From linux/netlink.h, linux/netfilter.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
-_GET_TABLE = 10 << 8 | 1
-_GET_CHAIN = 10 << 8 | 4
+_NFT_MSG_GETTABLE = 10 << 8 | 1
+_NFT_MSG_GETCHAIN = 10 << 8 | 4
 _FAMILIES = {"inet": 1, "ip": 2, "arp": 3, "netdev": 5, "bridge": 7, "ip6": 10}
-_NAME_OF_TABLE = 1
-_NAME_OF_CHAIN = 3
+_NFTA_TABLE_NAME = 1
+_NFTA_CHAIN_NAME = 3
 
 
 def removal_script(family: str, name: str) -> str:
@@ -43,17 +43,19 @@ def has_table(family: str, name: str) -> bool:
     """Whether a table exists. Asking the kernel is much cheaper than running `nft`. After an error the table counts as
     missing, so that the caller loads it again and reports a failure of that."""
     try:
-        return _is_found(_GET_TABLE, family, text_attribute(_NAME_OF_TABLE, name))
+        return _object_exists(_NFT_MSG_GETTABLE, family, text_attribute(_NFTA_TABLE_NAME, name))
     except OSError:
         return False
 
 
 def has_chain(table: str, name: str) -> bool:
     """Whether an `inet` table has this chain. Uses netlink, as `nft` may be what has failed. Raises `OSError`."""
-    return _is_found(_GET_CHAIN, "inet", text_attribute(_NAME_OF_TABLE, table) + text_attribute(_NAME_OF_CHAIN, name))
+    return _object_exists(
+        _NFT_MSG_GETCHAIN, "inet", text_attribute(_NFTA_TABLE_NAME, table) + text_attribute(_NFTA_CHAIN_NAME, name)
+    )
 
 
-def _is_found(request: int, family: str, names: bytes) -> bool:
+def _object_exists(request: int, family: str, names: bytes) -> bool:
     try:
         with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
             return bool(kernel.request(request, GET, bytes([_FAMILIES[family], 0, 0, 0]) + names))
@@ -65,7 +67,7 @@ def _is_found(request: int, family: str, names: bytes) -> bool:
 
 
 class NftablesTable:
-    """`family` and `name` identify the table. With `has_large_sets`, the elements of sets are not checked for changes
+    """Keeps one table loaded. With `has_large_sets`, the elements of sets are not checked for changes
     by other tools, because listing them takes long."""
 
     def __init__(self, family: str, name: str, has_large_sets: bool = False) -> None:
@@ -79,18 +81,18 @@ class NftablesTable:
         self._generation = 0
         """The nftables generation id at the last listing. The kernel increments it with every change."""
 
-    def ensure(self, rules: str, update: str = "", first: str = "") -> str:
+    def ensure(self, rules: str, update: str = "", preamble: str = "") -> str:
         """Make the table contain exactly these rules, or remove it if there are none. Returns an error message, which
         is empty on success.
 
         `update` is an incremental `nft` script from the previous rules to these. If it is empty or fails, the whole
-        table is replaced. `first` is a script to run before that, in the same transaction."""
-        if rules == self._rules and not first and self.is_intact():
+        table is replaced. `preamble` is a script to run before that, in the same transaction."""
+        if rules == self._rules and not preamble and self.is_intact():
             return ""
-        can_update = bool(update) and not first and self.is_intact()
-        is_updated = run(_LOAD, update, TIMEOUT_SECONDS).worked if can_update else False
-        whole = first + replacement_script(self._family, self._name, rules)
-        error = "" if is_updated else run(_LOAD, whole, TIMEOUT_SECONDS).error
+        can_update = bool(update) and not preamble and self.is_intact()
+        is_updated = run(_LOAD_COMMAND, update, TIMEOUT_SECONDS).worked if can_update else False
+        full_script = preamble + replacement_script(self._family, self._name, rules)
+        error = "" if is_updated else run(_LOAD_COMMAND, full_script, TIMEOUT_SECONDS).error
         self._rules = None if error else rules
         self._generation = nftables_generation()
         self._listing = self._list()
@@ -100,7 +102,7 @@ class NftablesTable:
         return has_table(self._family, self._name)
 
     def is_intact(self) -> bool:
-        """Whether the table is still as it was loaded."""
+        """Whether the table is still as it was loaded. A positive result is cached until nftables changes again."""
         if self._rules is None:
             return False
         if self._rules and not self._listing:
@@ -117,4 +119,4 @@ class NftablesTable:
         if not self.exists():
             return ""
         listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
-        return _DYNAMIC_ELEMENTS.sub(r"\1", _COUNT_OF_ELEMENTS.sub("", listed.output))
+        return _DYNAMIC_ELEMENTS.sub(r"\1", _ELEMENT_COUNT.sub("", listed.output))

@@ -34,13 +34,13 @@ from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
 from smeg.problems.host import FIREWALL_BLOCKS_MEMBERS
 
 MAX_ROUNDS = 4
-"""How often the firewalls are changed in one call of `ensure`, if other tools change them at the same time."""
+"""Attempts in one call of `ensure`, in case other tools change the firewalls at the same time."""
 RETRY_SECONDS = 10.0
 """After this time a command that failed is tried again, even if nothing has changed."""
 
 
 class _Request(Struct, frozen=True):
-    """The arguments of `ensure`, and the mesh interfaces that exist."""
+    """The arguments of `ensure`, and the `existing` mesh interfaces, which include those of other daemons."""
 
     openings: tuple[Opening, ...]
     interfaces: frozenset[str]
@@ -53,6 +53,7 @@ class _Request(Struct, frozen=True):
 
 
 def _needs_rules(openings: Collection[Opening]) -> bool:
+    """Whether there is traffic between members, to outside networks, from shared subnets, or for DNS."""
     return any(each.between_members or each.beyond or each.behind or each.dns_port for each in openings)
 
 
@@ -66,9 +67,9 @@ class Firewalls:
         """The chains as they were read last, after `_fingerprint` was taken."""
         self._unreadable: list[str] = []
         self._reconciled: _Request | None = None
-        """The last request that was fully applied. `_closed` is its result."""
-        self._closed: dict[Opening, Problem] = {}
-        self._open: set[Opening] = set()
+        """The last request that was fully applied. `_blocked` is its result."""
+        self._blocked: dict[Opening, Problem] = {}
+        self._allowed: set[Opening] = set()
         """The openings that were open when the firewalls were last read."""
         self._errors: dict[tuple[str, str], str] = {}
         """Why a chain could not be changed, by its program and name."""
@@ -96,8 +97,8 @@ class Firewalls:
             # The root helper has failed. Openings that were open are still open.
             self._reconciled = self._fingerprint = None
             self._unreadable = [error.problem.message]
-            return {each: self._closed.get(each, error.problem) for each in openings if each not in self._open}
-        return dict(self._closed)
+            return {each: self._blocked.get(each, error.problem) for each in openings if each not in self._allowed}
+        return dict(self._blocked)
 
     @property
     def failures(self) -> list[str]:
@@ -110,13 +111,13 @@ class Firewalls:
 
     def _refresh_chains(self) -> bool:
         """Bring `_chains` up to date. Returns whether they have changed."""
-        present = fingerprint("filter")
-        if present == self._fingerprint:
+        current = fingerprint("filter")
+        if current == self._fingerprint:
             return False
         chains, unreadable = read_filters(("forward", "input"))
         # A table that was deleted while it was read is no fault.
-        self._unreadable = unreadable if unreadable and fingerprint("filter") == present else []
-        before, self._chains, self._fingerprint = self._chains, chains, present
+        self._unreadable = unreadable if unreadable and fingerprint("filter") == current else []
+        before, self._chains, self._fingerprint = self._chains, chains, current
         return chains != before
 
     def _reconcile(self, request: _Request) -> None:
@@ -125,68 +126,69 @@ class Firewalls:
         self._refresh_chains()
         for _ in range(MAX_ROUNDS):
             self._errors = {}
-            is_complete = self._change(request)
+            is_complete = self._apply_changes(request)
             has_changed = self._refresh_chains()
             if is_complete and not has_changed:
                 self._reconciled = request
                 break
-        self._closed = {each: problem for each in request.openings if (problem := self._problem(each))}
-        self._open = set(request.openings) - self._closed.keys()
+        self._blocked = {each: problem for each in request.openings if (problem := self._blocked_problem(each))}
+        self._allowed = set(request.openings) - self._blocked.keys()
         has_failed = self._errors or (self._unreadable and not request.is_empty)
         self._retry_at = time.monotonic() + RETRY_SECONDS if has_failed else None
 
-    def _change(self, request: _Request) -> bool:
+    def _apply_changes(self, request: _Request) -> bool:
         """Add the missing rules, and then remove the obsolete ones. Returns False if the removals were deferred."""
         wanted = request.openings if request.manage else ()
         direct_chains = [chain for chain in self._chains if chain.manager != "firewalld"]
         for chain in direct_chains:
             for opening in wanted:
                 for change in insertions(chain, _missing_rules(chain, opening)):
-                    self._run(chain, change)
+                    self._run_change(chain, change)
         obsolete = [(chain, change) for chain in direct_chains for change in _removals(chain, wanted, request)]
         # After a reload, the handles in these changes could belong to foreign rules.
-        is_current = not obsolete or fingerprint("filter") == self._fingerprint
-        if is_current:
+        are_handles_valid = not obsolete or fingerprint("filter") == self._fingerprint
+        if are_handles_valid:
             for chain, change in obsolete:
-                self._run(chain, change)
-        for chain in filter(_is_closed_firewalld, self._chains):
+                self._run_change(chain, change)
+        for chain in filter(_is_blocking_firewalld, self._chains):
             # firewall-cmd is slow, and firewalld logs an error when it is asked for a policy that it does not have.
-            of_meshes = [each for each in request.openings if each != FOR_CONTAINERS]
-            if _needs_rules(of_meshes) or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
+            for_meshes = [each for each in request.openings if each != FOR_CONTAINERS]
+            if _needs_rules(for_meshes) or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
                 is_alone = request.existing <= request.interfaces
-                if error := self._policy.ensure(of_meshes, request.manage, is_alone):
+                if error := self._policy.ensure(for_meshes, request.manage, is_alone):
                     self._errors[chain.program, chain.name] = error
-        return is_current
+        return are_handles_valid
 
-    def _run(self, chain: FilterChain, change: RuleChange) -> None:
-        error = _change_here(change) if change.program == "nft" else _change_iptables(change)
+    def _run_change(self, chain: FilterChain, change: RuleChange) -> None:
+        error = _change_directly(change) if change.program == "nft" else _change_iptables(change)
         if error:
             self._errors.setdefault((chain.program, chain.name), error)
 
-    def _error(self, chain: FilterChain) -> str:
+    def _chain_error(self, chain: FilterChain) -> str:
         return self._errors.get((chain.program, chain.name), "")
 
-    def _problem(self, opening: Opening) -> Problem | None:
-        closed = [(chain, commands) for chain in self._chains if (commands := self._commands_for_user(chain, opening))]
-        if not closed:
+    def _blocked_problem(self, opening: Opening) -> Problem | None:
+        per_chain = ((chain, self._commands_for_user(chain, opening)) for chain in self._chains)
+        blockers = [(chain, commands) for chain, commands in per_chain if commands]
+        if not blockers:
             return None
-        names = " and ".join(dict.fromkeys(chain.manager for chain, _ in closed))
-        forwards = any(chain.hook == "forward" for chain, _ in closed)
+        names = " and ".join(dict.fromkeys(chain.manager for chain, _ in blockers))
+        forwards = any(chain.hook == "forward" for chain, _ in blockers)
         packets = "packets that this host forwards for" if forwards else "DNS queries of"
         senders = "containers" if opening == FOR_CONTAINERS else f"the members on {opening.interface}"
         message = f"the firewall ({names}) drops IPv{opening.family} {packets} {senders}"
-        if errors := "; ".join(dict.fromkeys(error for chain, _ in closed if (error := self._error(chain)))):
+        if errors := "; ".join(dict.fromkeys(error for chain, _ in blockers if (error := self._chain_error(chain)))):
             message += f": {errors}"
-        command_line = " && ".join(dict.fromkeys(command for _, commands in closed for command in commands))
+        command_line = " && ".join(dict.fromkeys(command for _, commands in blockers for command in commands))
         return FIREWALL_BLOCKS_MEMBERS.problem(message, commands=command_line)
 
     def _commands_for_user(self, chain: FilterChain, opening: Opening) -> list[str]:
         if chain.manager != "firewalld":
             return [command for rule in _missing_rules(chain, opening) if (command := command_for_user(chain, rule))]
-        return self._policy.commands_for_user(opening) if _is_closed_firewalld(chain) else []
+        return self._policy.commands_for_user(opening) if _is_blocking_firewalld(chain) else []
 
 
-def _change_here(change: RuleChange) -> str:
+def _change_directly(change: RuleChange) -> str:
     return run(change.command).error
 
 
@@ -198,18 +200,18 @@ def _change_in_helper(change: RuleChange) -> str:
         return error.problem.message
 
 
-_change_iptables = root_helper.here_or_in_helper(_change_here, _change_in_helper)
+_change_iptables = root_helper.here_or_in_helper(_change_directly, _change_in_helper)
 """Returns an error message, which is empty on success. Only root can take the lock of legacy iptables."""
 
 
-def _is_closed_firewalld(chain: FilterChain) -> bool:
+def _is_blocking_firewalld(chain: FilterChain) -> bool:
     """firewalld accepts all redirected packets, so only its chain for forwarded packets has to be opened."""
     return chain.manager == "firewalld" and chain.hook == "forward" and chain.drops_by_default
 
 
 def _missing_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
-    present = {rule.comment for rule in added_rules(chain)}
-    return [rule for rule in needed_rules(chain, opening) if rule.comment not in present]
+    current = {rule.comment for rule in added_rules(chain)}
+    return [rule for rule in needed_rules(chain, opening) if rule.comment not in current]
 
 
 def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request) -> Iterator[RuleChange]:

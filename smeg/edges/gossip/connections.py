@@ -6,7 +6,7 @@
 - Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the address with the
   most is cut. So a flooder loses its own connections, and a new node elsewhere has time to send.
 
-The same periodic sweep detects and replies to key queries (`key_queries.py`).
+The same sweep replies to requests for this node's key (`key_queries.py`). `curve` is always a public CURVE key.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class SilentConnections:
     def count(self, source: str) -> int:
         return len(self._by_source.get(source, ()))
 
-    def surplus(self, source: str) -> int | None:
+    def oldest_over_limit(self, source: str) -> int | None:
         """The oldest connection of `source`, if that address is over its limit."""
         connections = self._by_source.get(source, {})
         return next(iter(connections)) if len(connections) > self._max_per_source else None
@@ -136,7 +136,7 @@ class Connections:
         self.flooded_at = -math.inf
         self.full_at = -math.inf
         """When a connection was last cut at the connection limit, without a flood."""
-        self._closed: list[ClosedConnection] = []
+        self._closed_unreported: list[ClosedConnection] = []
 
     def __len__(self) -> int:
         return len(self._open)
@@ -166,23 +166,23 @@ class Connections:
         """The routing ids of all open connections authenticated with this key, oldest first."""
         return [self._open[descriptor].routing_id for descriptor in self._by_key.get(curve, ())]
 
-    def opened(self, descriptor: int, now: float) -> None:
+    def record_opened(self, descriptor: int, now: float) -> None:
         """Track an accepted connection. If it exceeds a limit, evict a silent one."""
-        self.closed(descriptor)
+        self.record_closed(descriptor)
         self._open[descriptor] = _Connection(now, remote_address(descriptor))
-        origin = source(descriptor)
-        self._silent.add(descriptor, origin)
+        sender_prefix = source(descriptor)
+        self._silent.add(descriptor, sender_prefix)
         self._non_members.add(descriptor)
-        if (victim := self._silent.surplus(origin)) is not None:
-            self.flooded_by, self.flooded_at = origin, now
-            self.cut(victim)
+        if (evicted := self._silent.oldest_over_limit(sender_prefix)) is not None:
+            self.flooded_by, self.flooded_at = sender_prefix, now
+            self.cut(evicted)
         elif len(self._open) > self._max_open:
-            victim, busiest = self._silent.oldest_of_busiest()
+            evicted, busiest = self._silent.oldest_of_busiest()
             if self._silent.count(busiest) > FLOOD_THRESHOLD:
                 self.flooded_by, self.flooded_at = busiest, now
             else:
                 self.full_at = now
-            self.cut(victim)
+            self.cut(evicted)
 
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
         """Yield (key, RTT) for the next `MAX_MEASURED` authenticated connections, and move them to the back of the
@@ -191,30 +191,31 @@ class Connections:
             self._to_measure.move_to_end(descriptor)
             yield self._open[descriptor].curve, round_trip(descriptor)
 
-    def closed(self, descriptor: int) -> None:
-        connection = self._forget(descriptor)
+    def record_closed(self, descriptor: int) -> None:
+        """Stop tracking a connection. If it was authenticated, `take_closed` will return it."""
+        connection = self._untrack(descriptor)
         if connection is not None and connection.curve:
-            self._closed.append(ClosedConnection(connection.curve, connection.routing_id))
+            self._closed_unreported.append(ClosedConnection(connection.curve, connection.routing_id))
 
     def take_closed(self) -> list[ClosedConnection]:
-        closed, self._closed = self._closed, []
+        closed, self._closed_unreported = self._closed_unreported, []
         return closed
 
-    def _forget(self, descriptor: int) -> _Connection | None:
+    def _untrack(self, descriptor: int) -> _Connection | None:
         connection = self._open.pop(descriptor, None)
         self._silent.discard(descriptor)
         self._non_members.discard(descriptor)
         self._to_measure.pop(descriptor, None)
         if connection is not None:
-            self._forget_key(descriptor, connection.curve)
+            self._unindex_key(descriptor, connection.curve)
         return connection
 
-    def _forget_key(self, descriptor: int, curve: bytes) -> None:
+    def _unindex_key(self, descriptor: int, curve: bytes) -> None:
         others = [each for each in self._by_key.pop(curve, ()) if each != descriptor]
         if others:
             self._by_key[curve] = others
 
-    def delivered(self, descriptor: int, size: int) -> None:
+    def record_delivered(self, descriptor: int, size: int) -> None:
         """Record that libzmq has delivered `size` bytes from this connection."""
         if connection := self._open.get(descriptor):
             connection.delivered += size
@@ -227,7 +228,7 @@ class Connections:
             return False
         is_first = connection.curve != curve or connection.routing_id != routing_id
         if is_first:
-            self._forget_key(descriptor, connection.curve)
+            self._unindex_key(descriptor, connection.curve)
             self._by_key.setdefault(curve, []).append(descriptor)
             self._by_key[curve].sort(key=lambda each: self._open[each].started_at)
             self._to_measure[descriptor] = None
@@ -256,17 +257,17 @@ class Connections:
             return
         self._non_members_swept_at = now
         for descriptor in self._non_members.union(self._next_to_sweep() if check_members else ()):
-            self._check(descriptor, now)
+            self._sweep_connection(descriptor, now)
 
-    def _check(self, descriptor: int, now: float) -> None:
+    def _sweep_connection(self, descriptor: int, now: float) -> None:
         connection, info = self._open[descriptor], tcp_info(descriptor)
         if info is None:
-            self.closed(descriptor)
+            self.record_closed(descriptor)
             return
         # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the reply must follow.
         if info.received == len(QUERY) and info.sent >= GREETING_BYTES and not connection.delivered:
             write_raw_reply(descriptor, len(QUERY), self.key_answer())
-            self._forget(descriptor)
+            self._untrack(descriptor)
             shut_down(descriptor)
             return
         age = now - connection.started_at
@@ -288,19 +289,19 @@ class Connections:
     def addresses_lost(self, addresses: Collection[str]) -> None:
         """Close the connections to local addresses that this host has lost. Nothing else would report them dead."""
         for descriptor in [descriptor for descriptor in self._open if own_address(descriptor) in addresses]:
-            self.closed(descriptor)
+            self.record_closed(descriptor)
             shut_down(descriptor)
 
     def end_backing_off(self, curves: Container[bytes]) -> None:
         """Close the connections of these keys that are in TCP retransmission backoff."""
         for descriptor in [each for each, connection in self._open.items() if connection.curve in curves]:
             if is_backing_off(descriptor):
-                self.closed(descriptor)
+                self.record_closed(descriptor)
                 shut_down(descriptor)
 
     def cut(self, descriptor: int) -> None:
         """Shut a connection down and count it. libzmq sees a close by the remote end."""
-        if self._forget(descriptor) is None:
+        if self._untrack(descriptor) is None:
             return
         self.cuts += 1
         shut_down(descriptor)

@@ -22,16 +22,16 @@ from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 _TCP_INFO = 11
 """The option's number on Linux. On other systems the call fails, as if the descriptor were not a TCP socket."""
-_INFO = struct.Struct("=68xII52xQ64xQ")
+_RTT_AND_BYTES = struct.Struct("=68xII52xQ64xQ")
 """tcpi_rtt, tcpi_rttvar, tcpi_bytes_received and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
 _RETRANSMISSION = struct.Struct("=2xB5xI")
 """tcpi_retransmits and tcpi_rto."""
 _LAST_DATA = struct.Struct("=52xI")
 """tcpi_last_data_recv, in milliseconds."""
-_FULL_WINDOW = 16 * 1024
+_FULL_WINDOW_BYTES = 16 * 1024
 """With this many unread bytes, the receive window may be closed."""
 _MICROSECOND = 1e-6
-_LONG_RTO = 0.75
+_LONG_RTO_SECONDS = 0.75
 """From this retransmission timeout on, in seconds, reconnecting is faster than waiting."""
 _SUBNET_BITS = 64
 """An IPv6 host may use all addresses that begin with the same 64 bits."""
@@ -50,13 +50,13 @@ class TcpInfo(Struct, frozen=True):
 def tcp_info(descriptor: int) -> TcpInfo | None:
     """None if this is not a TCP connection, or no longer one."""
     try:
-        with _borrowed(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
-            info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _INFO.size)
+        with _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
+            info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _RTT_AND_BYTES.size)
     except OSError:
         return None
-    if len(info) < _INFO.size:
+    if len(info) < _RTT_AND_BYTES.size:
         return TcpInfo()
-    smoothed, variation, received, sent = _INFO.unpack(info)
+    smoothed, variation, received, sent = _RTT_AND_BYTES.unpack(info)
     return TcpInfo(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), received, sent)
 
 
@@ -70,38 +70,38 @@ def receive_idle_time(descriptor: int) -> float | None:
     """Seconds since data last arrived, or 0 if the receive window may be closed. None if the connection is closed or
     the descriptor is -1."""
     try:
-        with _borrowed(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
+        with _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
             info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _LAST_DATA.size)
             (unread,) = struct.unpack("i", fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)))
     except (OSError, ValueError):
         return None
     milliseconds: int = _LAST_DATA.unpack(info)[0]
-    return milliseconds / 1000 if unread < _FULL_WINDOW else 0.0
+    return milliseconds / 1000 if unread < _FULL_WINDOW_BYTES else 0.0
 
 
 def is_backing_off(descriptor: int) -> bool:
-    """Whether TCP is retransmitting with a timeout of at least `_LONG_RTO`."""
+    """Whether TCP is retransmitting with a timeout of at least `_LONG_RTO_SECONDS`."""
     try:
-        with _borrowed(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
+        with _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
             info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _RETRANSMISSION.size)
     except OSError:
         return False
-    timeouts, rto = _RETRANSMISSION.unpack(info)
-    return bool(timeouts and rto * _MICROSECOND >= _LONG_RTO)
+    retransmits, rto = _RETRANSMISSION.unpack(info)
+    return bool(retransmits and rto * _MICROSECOND >= _LONG_RTO_SECONDS)
 
 
 def own_address(descriptor: int) -> str:
     """The local address, with IPv4-mapped addresses as IPv4. Empty if the connection is closed."""
     try:
-        with _borrowed(descriptor) as connection:
-            return str(_address(connection.getsockname()) or "")
+        with _wrap_descriptor(descriptor) as connection:
+            return str(_ip_of(connection.getsockname()) or "")
     except OSError:
         return ""
 
 
 def remote_address(descriptor: int) -> str:
     """The remote address, spelled like libzmq's `Peer-Address` without a zone. Empty if the connection is closed."""
-    with suppress(OSError), _borrowed(descriptor) as connection:
+    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
         if isinstance(name := connection.getpeername(), tuple):
             return str(name[0])
     return ""
@@ -110,8 +110,8 @@ def remote_address(descriptor: int) -> str:
 def source(descriptor: int) -> str:
     """The remote IPv4 address or IPv6 /64, for per-host limits. Empty if the connection is closed."""
     try:
-        with _borrowed(descriptor) as connection:
-            address = _address(connection.getpeername())
+        with _wrap_descriptor(descriptor) as connection:
+            address = _ip_of(connection.getpeername())
     except OSError:
         return ""
     if isinstance(address, IPv6Address):
@@ -121,7 +121,7 @@ def source(descriptor: int) -> str:
 
 def set_user_timeout(descriptor: int, seconds: float) -> None:
     """Have the kernel end a connection when the other host has not acknowledged sent data for this long."""
-    with suppress(OSError), _borrowed(descriptor) as connection:
+    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
 
 
@@ -133,7 +133,7 @@ def write_raw_reply(descriptor: int, received: int, data: bytes) -> None:
         try:
             info = tcp_info(duplicate)
             if info is not None and info.received == received:
-                with _borrowed(duplicate) as connection:
+                with _wrap_descriptor(duplicate) as connection:
                     connection.send(data, socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
         finally:
             os.close(duplicate)
@@ -141,17 +141,17 @@ def write_raw_reply(descriptor: int, received: int, data: bytes) -> None:
 
 def shut_down(descriptor: int) -> None:
     """libzmq sees this as a close by the remote end."""
-    with suppress(OSError), _borrowed(descriptor) as connection:
+    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
         connection.shutdown(socket.SHUT_RDWR)
 
 
-def _address(name: object) -> IPv4Address | IPv6Address | None:
+def _ip_of(name: object) -> IPv4Address | IPv6Address | None:
     """The IP address in a socket address. None if the descriptor was reused for another family."""
     return parse_address(name[0]) if isinstance(name, tuple) and isinstance(name[0], str) else None
 
 
 @contextmanager
-def _borrowed(descriptor: int, family: int = -1, kind: int = -1, protocol: int = -1) -> Iterator[socket.socket]:
+def _wrap_descriptor(descriptor: int, family: int = -1, kind: int = -1, protocol: int = -1) -> Iterator[socket.socket]:
     """Wrap a descriptor in a socket object without taking ownership. Raises `OSError` if it is not a socket. Passing
     family, type and protocol saves Python from querying them, and defers that error to the first use."""
     connection = socket.socket(family, kind, protocol, descriptor)

@@ -77,14 +77,14 @@ class DialBackAttempt(Struct):
                 self._send_handshakes()
             if self.echo is not None and not self.ping_answered:
                 self.echo.send()
-        reached = self.tcp_works and self.udp_works
-        if now < self.deadline and not (reached and (self.ping_answered or self.echo is None)):
+        both_work = self.tcp_works and self.udp_works
+        if now < self.deadline and not (both_work and (self.ping_answered or self.echo is None)):
             return None
         request, result = self.request, None
         # A client publishes no endpoints, so failing to reach it proves nothing.
-        publishes = request.member.may_be_peer and request.member.record.gossip
-        if reached or (publishes and self.gossip.conclusive and self.wireguard.conclusive):
-            unpublished = self.gossip.unpublished if reached else ""
+        has_endpoints = request.member.may_be_peer and request.member.record.gossip
+        if both_work or (has_endpoints and self.gossip.conclusive and self.wireguard.conclusive):
+            unpublished = self.gossip.unpublished if both_work else ""
             result = m.DialBackResult(self.tcp_works, self.udp_works, self.gossip.outside, unpublished)
         member = request.member.key
         return m.DialledBack(request.mesh, member, request.number, result, self.ping_answered, request.address)

@@ -17,15 +17,7 @@ import zmq
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.descriptors import is_backing_off, own_address, round_trip, set_user_timeout
-from smeg.edges.gossip.events import (
-    ClosedIdle,
-    Connected,
-    ConnectFailed,
-    Disconnected,
-    Event,
-    Reason,
-    TcpConnected,
-)
+from smeg.edges.gossip.events import ClosedIdle, Connected, ConnectFailed, Disconnected, Event, Reason, TcpConnected
 from smeg.edges.gossip.frames import HELLO_FRAMES
 from smeg.edges.gossip.targets import Attempt, Target, canonical_endpoint
 from smeg.edges.gossip.zmq_sockets import Limits, MonitorEvent, make_router, monitor_events, open_monitor, set_keepalive
@@ -34,7 +26,7 @@ from smeg.errors import RemoteError
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
-_NEVER = 24 * 3600 * 1000
+_NEVER_RECONNECT_MS = 24 * 3600 * 1000
 """In milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
 _CONFLICT_WAIT = 1.0
 """Seconds to wait for another key's attempt at the same endpoint. After a host is reinstalled, its old key is still
@@ -76,7 +68,7 @@ class Dialler:
         self.may_dial: Callable[[bytes], bool] = lambda curve: True
         """Called before each attempt. A key that it rejects is no longer dialled."""
         self.socket = make_router(context, curve, limits)
-        self.socket.setsockopt(zmq.RECONNECT_IVL, _NEVER)
+        self.socket.setsockopt(zmq.RECONNECT_IVL, _NEVER_RECONNECT_MS)
         # The socket monitor reports no errno. With this option, ECONNREFUSED is the only error that is not followed by
         # EVENT_CONNECT_RETRIED, so it can be recognised.
         self.socket.setsockopt(zmq.RECONNECT_STOP, zmq.RECONNECT_STOP_CONN_REFUSED)
@@ -92,7 +84,7 @@ class Dialler:
         """The keys that are dialled."""
         return iter(self._targets)
 
-    def connected(self) -> int:
+    def count_established(self) -> int:
         """The number of established connections."""
         return sum(1 for target in self._targets.values() if target.attempt and target.attempt.answered_at is not None)
 
@@ -170,7 +162,7 @@ class Dialler:
         attempt = target.attempt if target is not None else None
         if target is None or attempt is None or attempt.answered_at is None or source is None:
             return
-        # Spare new connections, or two multihomed hosts would make each other reconnect forever.
+        # Leave new connections alone, or two multihomed hosts would make each other reconnect forever.
         is_new = now < attempt.answered_at + self._limits.handshake
         if not is_new and is_private(attempt.endpoint.host) and attempt.endpoint.host != str(source):
             self._reconnect(target, attempt, now)
@@ -224,8 +216,8 @@ class Dialler:
             return target.curve
         raise RemoteError("late", "this connection has been closed already")
 
-    def answered(self, routing_id: bytes, now: float) -> None:
-        """Handle the reply to the hello: mark the connection as established."""
+    def mark_established(self, routing_id: bytes, now: float) -> None:
+        """Handle the reply to the hello."""
         target = self._by_routing_id.get(routing_id)
         if target and target.attempt and target.attempt.answered_at is None:
             target.mark_answered(target.attempt, now)
@@ -237,7 +229,7 @@ class Dialler:
                 set_user_timeout(target.attempt.descriptor, max(self._user_timeout, target.rtt.time_for(2)))
             self._events.append(Connected(target.curve, target.attempt.endpoint))
 
-    def used(self, routing_id: bytes, now: float) -> None:
+    def mark_used(self, routing_id: bytes, now: float) -> None:
         """Restart the connection's idle timer."""
         if (target := self._by_routing_id.get(routing_id)) and target.attempt:
             target.attempt.used_at = now
@@ -257,8 +249,7 @@ class Dialler:
                 self._handle_event(target, target.attempt, event, now)
 
     def _handle_event(self, target: Target, attempt: Attempt, event: MonitorEvent, now: float) -> None:
-        # A close event counts only after this attempt's start was reported. Before that, it may be a late event of the
-        # previous attempt.
+        # Until this attempt's start is reported, a close event may be a late one of the previous attempt.
         match event.kind:
             case zmq.EVENT_CONNECT_DELAYED:
                 attempt.has_started = True
@@ -286,8 +277,8 @@ class Dialler:
                 self._fail(target, attempt, Reason.NO_HANDSHAKE, now)
             case zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL if attempt.descriptor is not None:
                 # Either side's handshake may time out first. The errno depends on that, but the elapsed time does not.
-                silent = now - attempt.connected_at >= self._limits.handshake / 2
-                self._fail(target, attempt, Reason.HANDSHAKE_TIMEOUT if silent else Reason.NO_HANDSHAKE, now)
+                timed_out = now - attempt.connected_at >= self._limits.handshake / 2
+                self._fail(target, attempt, Reason.HANDSHAKE_TIMEOUT if timed_out else Reason.NO_HANDSHAKE, now)
 
     def act(self, schedule: Schedule) -> None:
         """Start attempts that are due, time out unanswered ones, and close idle connections."""

@@ -32,12 +32,12 @@ FROM_NON_MEMBER = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
 FROM_UNKNOWN_SERVER = frozenset({b"W", b"M", b"C"})
 """The channels on which a dialled server may send before it is known as a member: the replies to a join request, and
-the hellos for a daemon that has paused because of a duplicate identity."""
+the duplicate-identity checks for a paused daemon. See `Channel` for the letters."""
 
 HELLO_FRAMES = [b"", HELLO, b""]
 
 _CHANNEL_NAMES = {channel.value: channel.name.lower() for channel in Channel}
-_MESH = re.compile(rb"[a-z2-7]{1,64}")
+_MESH_ID = re.compile(rb"[a-z2-7]{1,64}")
 
 
 class Frames(Struct, frozen=True):
@@ -81,7 +81,7 @@ def parse(parts: Sequence[bytes]) -> Frames:
             raise RemoteError(
                 "bad-hello", "a hello has no mesh id and no payload, and its answer has at most an address"
             )
-    elif not _MESH.fullmatch(mesh):
+    elif not _MESH_ID.fullmatch(mesh):
         raise RemoteError("bad-mesh-id", "a mesh id has 1 to 64 characters of a-z and 2-7")
     return Frames(mesh.decode("ascii"), channel, payload)
 

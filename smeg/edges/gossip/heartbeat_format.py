@@ -27,8 +27,8 @@ MAX_HEARTBEATS = 32
 _HEADER = struct.Struct(f">{KEY_ID_BYTES}sI")
 _TAG_BYTES = 8
 _MESH_HASH_BYTES = 4
-_BEAT_BODY_BYTES = BEAT_BYTES - 1
-MAX_DATAGRAM_BYTES = _HEADER.size + _TAG_BYTES + MAX_HEARTBEATS * (_MESH_HASH_BYTES + _BEAT_BODY_BYTES)
+_ENTRY_BYTES = _MESH_HASH_BYTES + BEAT_BYTES - 1
+MAX_DATAGRAM_BYTES = _HEADER.size + _TAG_BYTES + MAX_HEARTBEATS * _ENTRY_BYTES
 
 
 @lru_cache(maxsize=1024)
@@ -53,26 +53,18 @@ def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, byt
     previous datagram, which a brief one repeats. Raises `RemoteError`."""
     header, tag = datagram[: _HEADER.size], datagram[_HEADER.size : _HEADER.size + _TAG_BYTES]
     body = datagram[_HEADER.size + _TAG_BYTES :] or previous
-    if (
-        len(tag) != _TAG_BYTES
-        or not body
-        or len(body) % (_MESH_HASH_BYTES + _BEAT_BODY_BYTES)
-        or len(datagram) > MAX_DATAGRAM_BYTES
-    ):
+    if len(tag) != _TAG_BYTES or not body or len(body) % _ENTRY_BYTES or len(datagram) > MAX_DATAGRAM_BYTES:
         raise RemoteError("datagram", f"a datagram of {len(datagram)} bytes")
     if not compare_digest(tag, _tag(key, header + body)):
         raise RemoteError("datagram", "a datagram whose tag is wrong")
-    return _HEADER.unpack(header)[1], body, _beats_in(body)
+    return _HEADER.unpack(header)[1], body, _split_body(body)
 
 
 @lru_cache(maxsize=16)
-def _beats_in(body: bytes) -> list[tuple[bytes, bytes]]:
+def _split_body(body: bytes) -> list[tuple[bytes, bytes]]:
     """Cached, because most clients of a peer send identical bodies. The caller must not modify the list."""
-    items = (
-        body[at : at + _MESH_HASH_BYTES + _BEAT_BODY_BYTES]
-        for at in range(0, len(body), _MESH_HASH_BYTES + _BEAT_BODY_BYTES)
-    )
-    return [(item[:_MESH_HASH_BYTES], PayloadKind.BEAT.value + item[_MESH_HASH_BYTES:]) for item in items]
+    entries = (body[start : start + _ENTRY_BYTES] for start in range(0, len(body), _ENTRY_BYTES))
+    return [(each[:_MESH_HASH_BYTES], PayloadKind.BEAT.value + each[_MESH_HASH_BYTES:]) for each in entries]
 
 
 def _tag(key: bytes, data: bytes) -> bytes:

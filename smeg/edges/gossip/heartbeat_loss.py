@@ -1,8 +1,7 @@
 """Detects from a member's pings that this node's UDP heartbeats are being lost on the way to it.
 
 A member pings after a missed heartbeat. But the heartbeat may just have been sent late, and then falling back to TCP
-would only add load. So a ping counts only if a datagram left on time since the previous ping. Times are monotonic
-seconds.
+would only add load. So a ping counts only if a datagram left on time since the previous ping. Times are monotonic.
 """
 
 from __future__ import annotations
@@ -29,9 +28,10 @@ class LossDetector:
         """Seconds for which the member waits for the next heartbeat."""
         self._sent_at = self._pinged_at = self._series_ends_at = -inf
         self._pings = 0
+        """The length of the current series of counted pings, which ends if none follows by `_series_ends_at`."""
 
     def record_sent(self, lag: float, now: float) -> None:
-        """Record a sent datagram. `lag` is the lag that its heartbeat reports, in seconds."""
+        """Record a sent datagram. Its heartbeat reports `lag` seconds of overload, which extend the member's wait."""
         if now > self._sent_at + self._ping_delay:
             self._pings = 0
         self._sent_at = now

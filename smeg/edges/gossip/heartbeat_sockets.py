@@ -61,7 +61,7 @@ class HeartbeatSockets:
         self._epoll = select.epoll()
         self._listening: socket.socket | None = None
         self._sending: socket.socket | None = None
-        self._return: socket.socket | None = None
+        self._return_socket: socket.socket | None = None
         self._bound_to: tuple[str, int] | None = None
 
     @property
@@ -71,23 +71,22 @@ class HeartbeatSockets:
 
     def set_polling_enabled(self, enabled: bool) -> None:
         """While disabled, waiting datagrams do not make `descriptor` readable."""
-        for each in filter(None, (self._listening, self._return)):
+        for each in filter(None, (self._listening, self._return_socket)):
             self._epoll.modify(each, select.EPOLLIN if enabled else 0)
 
     def close(self) -> None:
-        for each in filter(None, (self._listening, self._sending, self._return)):
+        for each in filter(None, (self._listening, self._sending, self._return_socket)):
             each.close()
         self._epoll.close()
 
-    def listen(self, at: tuple[str, int]) -> bool:
-        """Bind the listening socket to this address and port, unless that was already tried. Returns whether it is
-        bound."""
-        if at != self._bound_to:
+    def listen(self, address_and_port: tuple[str, int]) -> bool:
+        """Bind the listening socket, unless this address and port were already tried. Returns whether it is bound."""
+        if address_and_port != self._bound_to:
             if self._listening is not None:
                 self._epoll.unregister(self._listening)
                 self._listening.close()
-            self._bound_to = at
-            address, port = at
+            self._bound_to = address_and_port
+            address, port = address_and_port
             self._listening = _try_bind("" if address == ANY else address, port)
             if self._listening is not None:
                 self._epoll.register(self._listening, select.EPOLLIN)
@@ -96,7 +95,7 @@ class HeartbeatSockets:
     def read(self) -> Iterator[tuple[bytes, Origin | None, float]]:
         """Yield (datagram, origin, age in seconds) for all waiting datagrams. The return socket's have no origin."""
         wall_time = time.time()
-        for each in filter(None, (self._listening, self._return)):
+        for each in filter(None, (self._listening, self._return_socket)):
             with suppress(OSError):
                 for _ in range(MAX_WAITING):
                     datagram, info, _, source = each.recvmsg(MAX_DATAGRAM_BYTES + 1, _ANCILLARY_BYTES)
@@ -111,11 +110,11 @@ class HeartbeatSockets:
         _send_to(self._sending, datagram, endpoint)
 
     def send_from_return_socket(self, datagram: bytes, endpoint: Endpoint) -> None:
-        if self._return is None:
-            self._return = _open_dual_stack()
-            self._return.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
-            self._epoll.register(self._return, select.EPOLLIN)
-        _send_to(self._return, datagram, endpoint)
+        if self._return_socket is None:
+            self._return_socket = _open_dual_stack()
+            self._return_socket.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
+            self._epoll.register(self._return_socket, select.EPOLLIN)
+        _send_to(self._return_socket, datagram, endpoint)
 
     def send_back(self, datagram: bytes, origin: Origin) -> None:
         if self._listening is not None:

@@ -50,9 +50,9 @@ def seal_answer(curve: bytes, meshes: Sequence[str]) -> bytes:
 
 def open_answer(answer: bytes, mesh: str) -> bytes | None:
     """The CURVE key in a reply. None if it has no box for this mesh."""
-    for at in range(NONCE_BYTES, len(answer) - BOX_BYTES + 1, BOX_BYTES):
+    for offset in range(NONCE_BYTES, len(answer) - BOX_BYTES + 1, BOX_BYTES):
         with suppress(CryptoError):
-            return crypto_secretbox_open(answer[at : at + BOX_BYTES], answer[:NONCE_BYTES], _box_key(mesh))
+            return crypto_secretbox_open(answer[offset : offset + BOX_BYTES], answer[:NONCE_BYTES], _box_key(mesh))
     return None
 
 
@@ -78,12 +78,12 @@ class _Query:
         except BlockingIOError:
             if now < self._deadline:
                 return None
-            return self._failed("does not tell its key: an older release?" if self._is_sent else Reason.UNREACHABLE)
+            return self._failure("does not tell its key: an older release?" if self._is_sent else Reason.UNREACHABLE)
         except OSError as error:
-            return self._failed(Reason.REFUSED if error.errno == errno.ECONNREFUSED else error.strerror or str(error))
+            return self._failure(Reason.REFUSED if error.errno == errno.ECONNREFUSED else error.strerror or str(error))
         curve = open_answer(self._received[GREETING_BYTES:], self._mesh)
         if curve is None:
-            return self._failed("not in this mesh, or an older release")
+            return self._failure("not in this mesh, or an older release")
         return m.KeyQueried(self._mesh, self._endpoint, curve)
 
     def _exchange(self) -> None:
@@ -94,10 +94,10 @@ class _Query:
         if not self._is_sent:
             self._socket.send(QUERY)
             self._is_sent = True
-        while len(self._received) < _MAX_ANSWER_BYTES and (more := self._socket.recv(_MAX_ANSWER_BYTES)):
-            self._received += more
+        while len(self._received) < _MAX_ANSWER_BYTES and (chunk := self._socket.recv(_MAX_ANSWER_BYTES)):
+            self._received += chunk
 
-    def _failed(self, reason: str) -> m.KeyQueried:
+    def _failure(self, reason: str) -> m.KeyQueried:
         return m.KeyQueried(self._mesh, self._endpoint, None, str(reason))
 
     def close(self) -> None:

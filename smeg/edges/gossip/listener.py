@@ -73,11 +73,11 @@ class Listener:
         self.socket = make_server(context, curve, limits)
         self.monitor = open_monitor(context, self.socket, "listener", _MONITORED_EVENTS)
         self._address = address
-        self._bound = self._bind(address, port)
-        self._former: str | None = None
+        self._endpoint = self._bind(address, port)
+        self._previous_endpoint: str | None = None
         """The previous endpoint, while it is still bound after `move`."""
         self._paused_until: float | None = None
-        self.port = int(self._bound.rpartition(":")[2])
+        self.port = int(self._endpoint.rpartition(":")[2])
 
     def _bind(self, address: str, port: int) -> str:
         """Bind the socket. Returns libzmq's name of the endpoint, by which it can be unbound and bound again."""
@@ -99,23 +99,23 @@ class Listener:
         Unbinding closes an endpoint's connections. So if only the port changes, the previous port stays bound, and
         members can learn the new port over their existing connections.
         """
-        previous, only_port_changes = self._bound, address == self._address and port != 0
-        if only_port_changes and self._former is not None and self._former.endswith(f":{port}"):
-            self._bound, self._former = self._former, None
+        previous, only_port_changes = self._endpoint, address == self._address and port != 0
+        if only_port_changes and self._previous_endpoint is not None and self._previous_endpoint.endswith(f":{port}"):
+            self._endpoint, self._previous_endpoint = self._previous_endpoint, None
         else:
-            self._bound = self._bind(address, port)
-        self._close_former()
+            self._endpoint = self._bind(address, port)
+        self._unbind_previous()
         # During a pause, the previous endpoint is already unbound.
-        self._former = previous if self._paused_until is None else None
+        self._previous_endpoint = previous if self._paused_until is None else None
         if not only_port_changes:
-            self._close_former()
+            self._unbind_previous()
         self._resume()
-        self._address, self.port = address, int(self._bound.rpartition(":")[2])
+        self._address, self.port = address, int(self._endpoint.rpartition(":")[2])
 
-    def _close_former(self) -> None:
-        if self._former is not None:
-            self.socket.unbind(self._former)
-        self._former = None
+    def _unbind_previous(self) -> None:
+        if self._previous_endpoint is not None:
+            self.socket.unbind(self._previous_endpoint)
+        self._previous_endpoint = None
 
     def read_monitor(self, now: float) -> None:
         for event in monitor_events(self.monitor, self._limits.batch * 4):
@@ -123,9 +123,9 @@ class Listener:
                 case zmq.EVENT_LISTENING:
                     _clamp_mss(event.value)
                 case zmq.EVENT_ACCEPTED:
-                    self.connections.opened(event.value, now)
+                    self.connections.record_opened(event.value, now)
                 case zmq.EVENT_DISCONNECTED:
-                    self.connections.closed(event.value)
+                    self.connections.record_closed(event.value)
                 case zmq.EVENT_ACCEPT_FAILED:
                     self.counts["accept-failed"] += 1
                     self._stop_accepting(now, event.value)
@@ -135,8 +135,8 @@ class Listener:
     def _stop_accepting(self, now: float, error_number: int) -> None:
         if self._paused_until is None:
             with contextlib.suppress(zmq.ZMQError):
-                self.socket.unbind(self._bound)
-                self._close_former()
+                self.socket.unbind(self._endpoint)
+                self._unbind_previous()
             message = f"cannot accept connections on port {self.port}: {zmq.strerror(error_number)}"
             self._pause(ACCEPT_FAILED.problem(message), now)
 
@@ -158,9 +158,9 @@ class Listener:
         self._update_full_problem(schedule)
         if schedule.is_due(self._paused_until):
             try:
-                self.socket.bind(self._bound)
+                self.socket.bind(self._endpoint)
             except zmq.ZMQError as error:
-                self._pause(_bind_error(error, self._bound, self.port).problem, schedule.now)
+                self._pause(_bind_error(error, self._endpoint, self.port).problem, schedule.now)
             else:
                 self._resume()
 

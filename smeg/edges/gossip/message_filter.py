@@ -1,6 +1,6 @@
-"""Authorises and rate-limits each received message, by the sender's CURVE key and the channel. It reads no payloads.
+"""Authorises and rate-limits each received message, by the sender's CURVE key (`curve`) and the channel.
 
-Every message is checked, because a connection stays open when its key joins or is evicted.
+Every message is checked, because a connection stays open when its key joins or is evicted. No payload is read.
 """
 
 from __future__ import annotations

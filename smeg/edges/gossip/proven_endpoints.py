@@ -48,23 +48,21 @@ def proven_endpoints(address: str, published: Iterable[Endpoint], network: Local
     """Select from `published` for a member that connects from `address`."""
     candidates, source = tuple(published), parse_address(address)
     if source is None or not _is_other_host(source, network):
-        return ProvenEndpoints((), False, False)
-    endpoints = tuple(endpoint for endpoint in candidates if _is_at(endpoint.host, source, network))
-    unproven_endpoints = [endpoint for endpoint in candidates if endpoint not in endpoints]
+        return ProvenEndpoints((), conclusive=False, outside=False)
+    endpoints = tuple(endpoint for endpoint in candidates if _is_proven_by(endpoint.host, source, network))
+    unproven = [endpoint for endpoint in candidates if endpoint not in endpoints]
     if endpoints:
         # A host rarely connects over both IP versions. Assume that its firewall treats both alike.
-        unproven_endpoints = [
-            endpoint for endpoint in unproven_endpoints if not _is_other_family(endpoint.host, source)
-        ]
-    may_be_elsewhere = any(_may_lead_to_member(endpoint, network) for endpoint in unproven_endpoints)
+        unproven = [endpoint for endpoint in unproven if not _is_other_family(endpoint.host, source)]
+    may_be_elsewhere = any(_may_lead_to_member(endpoint, network) for endpoint in unproven)
     if not endpoints:
         # The member is behind a NAT, so it counts as outside even if its router is on-link.
-        translated = dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in candidates)
-        return ProvenEndpoints(tuple(translated), not may_be_elsewhere, True, str(source))
+        at_source = dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in candidates)
+        return ProvenEndpoints(tuple(at_source), not may_be_elsewhere, outside=True, unpublished=str(source))
     return ProvenEndpoints(endpoints, not may_be_elsewhere, not network.links.is_on_link(str(source)))
 
 
-def _is_at(host: str, source: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
+def _is_proven_by(host: str, source: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
     if host == str(source) or source.version == 4:
         return host == str(source)
     address = parse_address(host)

@@ -1,4 +1,4 @@
-"""Sends messages to nodes by CURVE key: picks the connection, and applies a rate limit per receiver.
+"""Sends messages to nodes by public CURVE key (`curve`): picks the connection, and rate-limits each receiver.
 
 An outbound connection is preferred to an inbound one. Sending never blocks: a message that cannot be queued is dropped,
 and counted by reason.
@@ -37,7 +37,7 @@ class Sender:
         """Whether there is a connection to this key."""
         return curve in self._inbound or self._dialler.routing_id(curve) is not None
 
-    def remember(self, curve: bytes, routing_id: bytes) -> None:
+    def use_inbound(self, curve: bytes, routing_id: bytes) -> None:
         """Use this inbound connection for `curve` from now on."""
         if self._inbound.get(curve) == routing_id:
             return
@@ -46,15 +46,15 @@ class Sender:
         if len(self._inbound) > self._limits.max_inbound:
             self._inbound.popitem(last=False)
 
-    def forget(self, curve: bytes, routing_id: bytes) -> None:
+    def drop_inbound(self, curve: bytes, routing_id: bytes) -> None:
         """Stop using an inbound connection that has closed."""
         if self._inbound.get(curve) == routing_id:
             del self._inbound[curve]
 
-    def fall_back(self, curve: bytes, routing_id: bytes) -> None:
+    def use_inbound_if_none(self, curve: bytes, routing_id: bytes) -> None:
         """Use this inbound connection for `curve`, unless there already is one."""
         if curve not in self._inbound:
-            self.remember(curve, routing_id)
+            self.use_inbound(curve, routing_id)
 
     def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float) -> int:
         """Send one message to several keys. Returns for how many it was queued."""
@@ -78,9 +78,9 @@ class Sender:
     ) -> None:
         """Send a message over the outbound connection to `curve` and over each routing id in `inbound`."""
         connections = [(self._server, routing_id) for routing_id in inbound]
-        if (dialled := self._dialler.routing_id(curve)) is not None:
-            self._dialler.used(dialled, now)
-            connections.append((self._dialler.socket, dialled))
+        if (outbound_id := self._dialler.routing_id(curve)) is not None:
+            self._dialler.mark_used(outbound_id, now)
+            connections.append((self._dialler.socket, outbound_id))
         parts = pack(mesh, channel, payload)
         for socket, routing_id in connections:
             if not self._rate_limiter.take(curve, channel, len(payload), now):
@@ -101,7 +101,7 @@ class Sender:
         if not self._rate_limiter.take(curve, parts[1], size, now):
             return "receiver-rate"
         if (routing_id := self._dialler.routing_id(curve)) is not None:
-            self._dialler.used(routing_id, now)
+            self._dialler.mark_used(routing_id, now)
             return _try_send(self._dialler.socket, routing_id, parts)
         routing_id = self._inbound.get(curve)
         if routing_id is None:

@@ -37,6 +37,7 @@ class Attempt(Struct):
     """Measured after the TCP handshake."""
     handshake_done: bool = False
     answered_at: float | None = None
+    """When the server replied to the transport's hello, which makes the connection established."""
     used_at: float = 0.0
     timeout_factor: int = 1
     """Multiplies the handshake timeout."""
@@ -86,10 +87,9 @@ class Target(Struct):
         return self.endpoints[self.position % len(self.endpoints)]
 
     def connect_timeout(self, limits: Limits) -> float:
-        """The TCP connect timeout in seconds. It doubles once all endpoints have failed, because the link may be
-        slow."""
-        tried_all = self.failures >= len(self.endpoints)
-        return max(limits.connect * (2 if tried_all else 1), self.rtt.time_for(1))
+        """The TCP connect timeout in seconds. It doubles once all endpoints have failed, as the link may be slow."""
+        has_tried_all = self.failures >= len(self.endpoints)
+        return max(limits.connect * (2 if has_tried_all else 1), self.rtt.time_for(1))
 
     def deadline(self, limits: Limits) -> float:
         """When the `Dialler` must next retry, time out or drop this target."""
@@ -99,8 +99,7 @@ class Target(Struct):
 
     def extend_timeout(self, attempt: Attempt) -> bool:
         """Raise the handshake timeout after `attempt` has timed out: a host that accepted the connection may be
-        overloaded, and reconnecting adds load. Returns whether to keep waiting, which is done only for a sole
-        endpoint."""
+        overloaded, and reconnecting adds load. Returns whether to keep waiting: only if it is the sole endpoint."""
         if attempt.descriptor is None:
             return False
         previous_factor, self.timeout_factor = attempt.timeout_factor, handshake_factor(self.timeout_factor)

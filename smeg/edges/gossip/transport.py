@@ -20,12 +20,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.descriptors import receive_idle_time, round_trip
 from smeg.edges.gossip.dialler import Dialler
-from smeg.edges.gossip.events import (
-    AddressReported,
-    Event,
-    InboundClosed,
-    InboundOpened,
-)
+from smeg.edges.gossip.events import AddressReported, Event, InboundClosed, InboundOpened
 from smeg.edges.gossip.frames import (
     DIAL_BACK,
     HELLO,
@@ -88,7 +83,7 @@ class Transport:
 
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
         self._limits = limits
-        self._public = x25519_public(curve)
+        self._public_key = x25519_public(curve)
         self._counts: Counter[str] = Counter()
         self._events: list[Event] = []
         self._policy = AccessPolicy(
@@ -131,28 +126,27 @@ class Transport:
 
     def answer_key_queries(self, meshes: Callable[[], list[str]]) -> None:
         """Tell this node's CURVE key to callers that know the id of one of these meshes."""
-        self._listener.connections.key_answer = lambda: seal_answer(self._public, meshes())
+        self._listener.connections.key_answer = lambda: seal_answer(self._public_key, meshes())
 
     def dial_only(self, may_dial: Callable[[bytes], bool]) -> None:
         """Set a predicate that must allow a key before each connection attempt. Open connections stay."""
         self._dialler.may_dial = may_dial
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """Keep a connection to `curve` at one of `endpoints` until it is idle. Raises `LocalError` if `curve` is not a
-        key."""
+        """Keep a connection to `curve` at one of `endpoints` until it is idle. Raises `LocalError` for a bad key."""
         if len(curve) != KEY_BYTES:
             raise LocalError("bad-key", f"a CURVE key has {KEY_BYTES} bytes, this has {len(curve)}")
         self._dialler.dial(curve, endpoints, now)
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
     ) -> tuple[Endpoint, ...]:
         """Like `dial`, but ignore the backoff, and try `first` first if given. A running attempt continues. Returns the
         usable endpoints, in the canonical form that events use."""
-        used = self._dialler.redial(curve, endpoints, first, now)
-        self._mark_touched()
-        return used
+        usable = self._dialler.redial(curve, endpoints, first, now)
+        self._mark_routers_for_check()
+        return usable
 
     def dialled(self) -> tuple[bytes, ...]:
         """The keys that this node is connected to or dialling."""
@@ -161,7 +155,7 @@ class Transport:
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         self._dialler.moved(curve, endpoints, now)
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """Redial outbound and close inbound connections on lost local addresses. TCP would take long to notice."""
@@ -169,13 +163,13 @@ class Transport:
         self._listener.connections.addresses_lost(addresses)
         self._read_listener_monitor(now)
         self._poller.touched(self._listener.monitor, self._dialler.monitor)
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def reset_backoff(self, now: float) -> None:
         """Promptly redial every key that has no connection."""
         self._dialler.reset_backoff(now)
         self._poller.touched(self._dialler.monitor)
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def end_backing_off(self, curves: Collection[bytes], now: float) -> None:
         """Close the connections with these keys that are in TCP retransmission backoff, and redial the outbound ones.
@@ -186,19 +180,19 @@ class Transport:
         self._listener.connections.end_backing_off(curves)
         self._read_listener_monitor(now)
         self._poller.touched(self._listener.monitor, self._dialler.monitor)
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def listen(self, address: str, port: int) -> None:
         """Rebind to another address and port. On failure, raises `LocalError` and changes nothing."""
         self._listener.move(address, port)
         self.port = self._listener.port
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Apply these TCP keepalive times to outbound connections."""
         self._dialler.set_keepalive(limits, now)
         self._poller.touched(self._dialler.monitor)
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def reaches(self, curve: bytes) -> bool:
         """Whether there is a connection by which `send` can try to reach `curve`."""
@@ -211,24 +205,23 @@ class Transport:
     def mark_used(self, curve: bytes, now: float) -> None:
         """Restart the idle timer of the outbound connection to `curve`."""
         if (routing_id := self._dialler.routing_id(curve)) is not None:
-            self._dialler.used(routing_id, now)
+            self._dialler.mark_used(routing_id, now)
 
     def send(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> bool:
-        """Queue a message for `curve`. Returns False if it was dropped and counted. True does not guarantee
-        delivery."""
+        """Queue a message for `curve`. Returns False if it was dropped. True does not guarantee delivery."""
         return self.spread((curve,), mesh, channel, payload) == 1
 
     def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
         """Send one message to several keys. Returns for how many it was queued."""
         sent = self._sender.spread(curves, mesh, channel, payload, self._now)
-        self._mark_touched()
+        self._mark_routers_for_check()
         return sent
 
     def send_to_holders(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
         """Like `send`, but over every connection with this key. Cloned daemons may share a key."""
         inbound = self._listener.connections.routing_ids(curve)
         self._sender.send_over_each(curve, inbound, mesh, channel, payload, self._now)
-        self._mark_touched()
+        self._mark_routers_for_check()
 
     def receive(self, now: float) -> Batch:
         """Read a limited number of messages from each socket, and answer handshakes. Never waits."""
@@ -245,7 +238,7 @@ class Transport:
             self._read_listener(now, messages)
         if dialler.monitor in ready:
             dialler.read_monitor(now)
-            self._mark_touched()
+            self._mark_routers_for_check()
         if dialler.socket in ready:
             self._read_dialler(now, messages)
         has_more = self.pending()
@@ -267,23 +260,22 @@ class Transport:
         self._dialler.act(schedule)
         if schedule.acted:
             self._poller.touched(self._dialler.monitor)
-            self._mark_touched()
+            self._mark_routers_for_check()
         return self._take_events()
 
     def rtts(self) -> dict[bytes, RoundTrip]:
         """Sample the RTT by key (see `Connections.rtts`). Of two connections with one key, the larger RTT counts: the
         other connection may have been idle since the link became slow."""
         rtts = (*self._listener.connections.rtts(), *self._dialler.rtts())
-        return dict(sorted(rtts, key=lambda line: line[1].smoothed))
+        return dict(sorted(rtts, key=lambda item: item[1].smoothed))
 
     def counters(self) -> dict[str, int]:
-        """Totals of messages, payload bytes, drops by reason and handshakes by verdict, and the current number of
-        connections."""
+        """Totals of messages, payload bytes, drops and handshakes, and the current numbers of connections."""
         counts = Counter(self._counts)
         counts.update(self._listener.counts)
         counts.update({f"handshakes-{verdict.name.lower()}": self._zap.counts[verdict] for verdict in ZapStatus})
         counts["connections-in"] = len(self._listener.connections)
-        counts["connections-out"] = self._dialler.connected()
+        counts["connections-out"] = self._dialler.count_established()
         counts["connections-cut"] = self._listener.connections.cuts
         counts["dialled"] = len(self._dialler)
         return dict(sorted(counts.items()))
@@ -293,7 +285,7 @@ class Transport:
         self._poller.close()
         self._context.destroy(linger=0)
 
-    def _mark_touched(self) -> None:
+    def _mark_routers_for_check(self) -> None:
         self._poller.touched(self._listener.socket, self._dialler.socket)
 
     def _take_events(self) -> tuple[Event, ...]:
@@ -307,9 +299,9 @@ class Transport:
         self._policy.active_connections = connections.active
         self._policy.member_connections = connections.member_count
         for closed in connections.take_closed():
-            self._sender.forget(closed.curve, closed.routing_id)
+            self._sender.drop_inbound(closed.curve, closed.routing_id)
             if remaining := connections.routing_ids(closed.curve):
-                self._sender.fall_back(closed.curve, remaining[-1])
+                self._sender.use_inbound_if_none(closed.curve, remaining[-1])
             else:
                 self._events.append(InboundClosed(closed.curve))
 
@@ -320,8 +312,8 @@ class Transport:
             if message is None:
                 break
             head, parts = message
-            descriptor = self._connection_of(head, now)
-            connections.delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
+            descriptor = self._inbound_descriptor(head, now)
+            connections.record_delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
             try:
                 curve = proved_key(head)
                 is_first_message = connections.record_sender(descriptor, curve, head.bytes, self._policy.members)
@@ -337,13 +329,13 @@ class Transport:
                 self._counts[f"dropped-{error.problem.code}"] += 1
                 continue
             if descriptor in connections:
-                self._sender.remember(curve, head.bytes)
+                self._sender.use_inbound(curve, head.bytes)
             if frames.channel == HELLO:
                 self._sender.answer(head.bytes, hello_answer(peer_address(head)))
             else:
                 self._deliver(curve, frames, head, messages, descriptor)
 
-    def _connection_of(self, head: zmq.Frame, now: float) -> int:
+    def _inbound_descriptor(self, head: zmq.Frame, now: float) -> int:
         """The descriptor of the inbound connection on which a message came; -1 if that connection has ended."""
         connections, descriptor, address = self._listener.connections, int(head.get(zmq.SRCFD)), peer_address(head)
         if connections.is_from(descriptor, address):
@@ -369,11 +361,11 @@ class Transport:
                 self._counts[f"dropped-{error.problem.code}"] += 1
                 continue
             if frames.channel == HELLO_ANSWER:
-                dialler.answered(routing_id, now)
+                dialler.mark_established(routing_id, now)
                 if frames.payload:
                     self._events.append(AddressReported(curve, frames.payload))
             else:
-                dialler.used(routing_id, now)
+                dialler.mark_used(routing_id, now)
                 self._deliver(curve, frames, head, messages, int(head.get(zmq.SRCFD)))
 
     def _deliver(self, curve: bytes, frames: Frames, head: zmq.Frame, messages: list[Inbound], descriptor: int) -> None:

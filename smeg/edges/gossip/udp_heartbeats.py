@@ -1,7 +1,6 @@
 """Moves heartbeats from the TCP connection to UDP, where they take a third of the bytes and need no acknowledgements.
 
-1. A node that receives a member's heartbeats over TCP sends it an offer: a key id and a MAC key
-   (`heartbeat_format.py`).
+1. A node that gets a member's heartbeats over TCP sends it an *offer*: a key id and a MAC key (`heartbeat_format.py`).
 2. The member also sends its next heartbeats by UDP, to each candidate endpoint of the node.
 3. The node acknowledges over TCP which datagram arrived. From then on, heartbeats go only to that endpoint.
 
@@ -10,8 +9,8 @@ member over TCP. The pongs keep the member alive, and repeated pings make it fal
 
 A client has no endpoint, so its peer uses the *return path*: the source address of the client's datagrams. Once
 acknowledged, the destination is fixed, so replaying a datagram from another address cannot redirect heartbeats. Only a
-few of the client's datagrams leave from the return path's port. If all did, they would at once recreate a lost NAT
-mapping, and the client would not notice that the NAT has also lost its tunnels and TCP connections.
+few of the client's datagrams use the return path's port. Otherwise they would at once recreate a lost NAT mapping, and
+hide from the client that its NAT has lost all state, including that of its tunnels and TCP connections.
 
 One datagram serves all meshes that two nodes share. A *brief* datagram omits unchanged heartbeats. The receiver
 announces support for brief datagrams along with its offer.

@@ -25,7 +25,7 @@ _SEQUENCE_SPACE = 2**32
 class _InFlight(Struct, frozen=True):
     number: int
     size: int
-    at: float
+    sent_at: float
 
 
 class Window:
@@ -41,25 +41,25 @@ class Window:
 
     def expire(self, now: float) -> None:
         """Give up on messages older than `ACK_TIMEOUT`."""
-        while self._unacknowledged and now - self._unacknowledged[0].at >= ACK_TIMEOUT:
+        while self._unacknowledged and now - self._unacknowledged[0].sent_at >= ACK_TIMEOUT:
             self._bytes_in_flight -= self._unacknowledged.popleft().size
 
     def is_open(self, now: float) -> bool:
         """Whether more may be sent. Call `expire` first."""
         min_rtt = min(self._min_rtt, self._previous_min_rtt)
         max_age = MAX_DELAY + (min_rtt if min_rtt < inf else 0.0)
-        return self._bytes_in_flight < MIN_WINDOW or now - self._unacknowledged[0].at < max_age
+        return self._bytes_in_flight < MIN_WINDOW or now - self._unacknowledged[0].sent_at < max_age
 
     def next_number(self) -> int:
         return (self._last_number + 1) % _SEQUENCE_SPACE
 
-    def sent(self, size: int, now: float) -> None:
+    def record_sent(self, size: int, now: float) -> None:
         """Record a message of `size` bytes, sent with `next_number()`."""
         self._last_number = self.next_number()
         self._unacknowledged.append(_InFlight(self._last_number, size, now))
         self._bytes_in_flight += size
 
-    def acknowledged(self, number: int, now: float) -> None:
+    def record_ack(self, number: int, now: float) -> None:
         """Apply a cumulative acknowledgement."""
         if not any(sent.number == number for sent in self._unacknowledged):
             return
@@ -71,5 +71,5 @@ class Window:
             sent = self._unacknowledged.popleft()
             self._bytes_in_flight -= sent.size
             if sent.number == number:
-                self._min_rtt = min(self._min_rtt, now - sent.at)
+                self._min_rtt = min(self._min_rtt, now - sent.sent_at)
                 return

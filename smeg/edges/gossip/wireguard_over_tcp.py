@@ -38,7 +38,7 @@ MAX_PACKET = 16 * 1024
 """In bytes; a larger packet is dropped."""
 _HANDSHAKE_INITIATION = b"\x01\x00\x00\x00"
 _NOT_INITIATOR = b"n"
-"""The flag in a responder's acknowledgements. Releases up to 5 neither send nor read it."""
+"""The flag in a responder's acknowledgements. Releases up to 1.4 neither send nor read it."""
 _SEQUENCE_NUMBER = struct.Struct(">I")
 
 Send = Callable[[str, NodeKey, bytes], bool]
@@ -118,13 +118,13 @@ class TunnelSockets:
         for descriptor, _ in self._epoll.poll(0):
             mesh, key = self._by_descriptor[descriptor]
             proxy = self._proxies[mesh, key]
-            packets = _read(proxy.socket)
+            packets = _read_packets(proxy.socket)
             if not packets:
                 continue
             payload = pack(PayloadKind.TUNNEL_PACKETS, (_SEQUENCE_NUMBER.pack(proxy.window.next_number()), *packets))
             proxy.window.expire(now)
             if proxy.window.is_open(now) and self._send(mesh, key, payload):
-                proxy.window.sent(len(payload), now)
+                proxy.window.record_sent(len(payload), now)
                 proxy.used_at = now
             else:
                 self.dropped += len(packets)
@@ -139,19 +139,19 @@ class TunnelSockets:
             or kind not in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK)
         ):
             raise RemoteError("wrong-parts", "the message holds neither WireGuard packets nor a report about them")
-        number, *rest = items
+        number, *contents = items
         if kind is PayloadKind.TUNNEL_PACKETS_ACK:
-            self._handle_ack(mesh, key, _SEQUENCE_NUMBER.unpack(number)[0], rest, now)
+            self._handle_ack(mesh, key, _SEQUENCE_NUMBER.unpack(number)[0], contents, now)
         else:
             self._acknowledge(mesh, key, number)
-            if any(packet.startswith(_HANDSHAKE_INITIATION) for packet in rest):
+            if any(packet.startswith(_HANDSHAKE_INITIATION) for packet in contents):
                 self._accept_tunnel(mesh, key, now)
-            self._deliver(mesh, key, rest, now)
+            self._deliver(mesh, key, contents, now)
 
     def _handle_ack(self, mesh: str, key: NodeKey, number: int, flags: list[bytes], now: float) -> None:
         if (proxy := self._proxies.get((mesh, key))) is None:
             return
-        proxy.window.acknowledged(number, now)
+        proxy.window.record_ack(number, now)
         if _NOT_INITIATOR in flags and not proxy.is_initiator and proxy.linger_until is None:
             self._start_lingering(proxy, now)
 
@@ -237,7 +237,7 @@ class TunnelSockets:
         proxy.socket.close()
 
 
-def _read(source: socket.socket) -> list[bytes]:
+def _read_packets(source: socket.socket) -> list[bytes]:
     """Read the waiting packets that fit into one message."""
     packets: list[bytes] = []
     room = MAX_PAYLOAD - MAX_PACKET

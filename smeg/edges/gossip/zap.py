@@ -26,8 +26,7 @@ the socket is replaced after this many handshakes."""
 
 
 class ZapStatus(Enum):
-    """A ZAP status. After LATER, the client's handshake times out and it tries again. After DENY, libzmq never tries
-    again."""
+    """After LATER, the client's handshake times out and it tries again. After DENY, libzmq never tries again."""
 
     ALLOW = b"200"
     LATER = b"300"
@@ -97,7 +96,7 @@ class ZapHandler:
         self.counts: Counter[ZapStatus] = Counter()
         self._domain = domain
         self._decide = decide
-        self._renew_at_count = HANDSHAKES_PER_SOCKET
+        self._next_renewal_count = HANDSHAKES_PER_SOCKET
 
     @property
     def socket(self) -> zmq.Socket[bytes]:
@@ -109,11 +108,10 @@ class ZapHandler:
         return socket
 
     def renew_socket(self, poller: SocketPoller, now: float) -> None:
-        """Replace the socket every `HANDSHAKES_PER_SOCKET` requests. While neither is bound, libzmq refuses
-        handshakes."""
-        if self.counts.total() < self._renew_at_count:
+        """Replace the socket if that is due (`HANDSHAKES_PER_SOCKET`). In the gap, libzmq refuses handshakes."""
+        if self.counts.total() < self._next_renewal_count:
             return
-        self._renew_at_count = self.counts.total() + HANDSHAKES_PER_SOCKET
+        self._next_renewal_count = self.counts.total() + HANDSHAKES_PER_SOCKET
         try:
             successor = RouterInbox(self._make_socket())
         except zmq.ZMQError:

@@ -28,7 +28,7 @@ HANDSHAKE = 4
 """Round trips of the handshake after the TCP connect: two for the ZMTP greeting, two for CURVE."""
 _ZERO_COPY_RECV = 10
 """ZMQ_ZERO_COPY_RECV, which pyzmq does not define."""
-_OTHER_FILES = 192
+_NON_GOSSIP_FILES = 192
 """File descriptors that a daemon needs for everything but gossip."""
 _FILES_PER_OUTBOUND = 2
 """File descriptors that libzmq needs per outbound connection."""
@@ -111,7 +111,7 @@ class Limits(Struct, frozen=True):
     def within(self, files: int) -> Limits:
         """These limits, lowered to fit an open-file limit of `files`. A quarter of the descriptors stays free, because
         excess connections are accepted before they can be closed."""
-        available = max(files - _OTHER_FILES, 64)
+        available = max(files - _NON_GOSSIP_FILES, 64)
         inbound = min(self.max_inbound, available // 2)
         outbound = min(self.max_outbound, available // 4 // _FILES_PER_OUTBOUND)
         for_non_members = min(self.max_non_member_connections, inbound // 2)
@@ -230,8 +230,7 @@ def open_monitor(
 ) -> zmq.Socket[bytes]:
     """A PAIR socket that reports `events` of `socket`.
 
-    Its queue has no high-water mark. On a full queue libzmq's I/O thread would block, and nothing could be closed any
-    more.
+    Its queue has no high-water mark: a full queue would block libzmq's I/O thread, and with it every `close`.
     """
     address = f"inproc://monitor-{name}"
     socket.monitor(address, events)

@@ -23,13 +23,13 @@ from smeg.schedule import Schedule
 
 BUSY_SECONDS, IDLE_SECONDS = 2.5, 10.0
 """The time between two readings: while there is traffic, and otherwise."""
-_NO_INTERNET = EXIT_NO_INTERNET.problem("the users of this exit node get no answer from the internet")
+_NO_INTERNET_PROBLEM = EXIT_NO_INTERNET.problem("the users of this exit node get no answer from the internet")
 # From linux/netlink.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
 _FAMILY_INET = bytes([1, 0, 0, 0])
-_GET_OBJECT = 10 << 8 | 19
-_TABLE_OF_OBJECT, _NAME_OF_OBJECT, _DATA_OF_OBJECT = 1, 2, 4
-_PACKETS_OF_COUNTER = 2
+_NFT_MSG_GETOBJ = 10 << 8 | 19
+_NFTA_OBJ_TABLE, _NFTA_OBJ_NAME, _NFTA_OBJ_DATA = 1, 2, 4
+_NFTA_COUNTER_PACKETS = 2
 
 
 class CounterCheck:
@@ -41,29 +41,30 @@ class CounterCheck:
         self._counts: Counter[str] = Counter()
         self._is_monitoring = True
         """False while the host has no mesh, or its nftables setup has a known problem."""
-        self._read_at = self._busy_until = 0.0
-        self._suspects: dict[tuple[object, ...], Sequence[str]] = {}
+        self._next_poll_at = self._fast_polls_until = 0.0
+        self._suspect_chains: dict[tuple[object, ...], Sequence[str]] = {}
 
     def host_checked(self, outcome: Outcome) -> None:
         """Start or stop monitoring, after the host was reconciled."""
-        self._suspects.clear()
+        self._suspect_chains.clear()
         if not outcome.layout.is_exit:
             self.internet = UplinkMonitor()
-            self.problems = [each for each in self.problems if each != _NO_INTERNET]
+            self.problems = [each for each in self.problems if each != _NO_INTERNET_PROBLEM]
         # A firewall that is known to block traffic already has its own problem, with the commands that fix it.
         has_known_problem = outcome.applied.table_error or outcome.applied.closed
         self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:
             self.problems, self._drops, self.internet = [], DropMonitor(), UplinkMonitor()
-            self._raw_counters, self._read_at = None, 0.0
+            self._raw_counters, self._next_poll_at = None, 0.0
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Discard the evidence so far, as after a suspend or a change of network."""
         self.internet.forget()
         self.problems, self._drops, self._raw_counters = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:
-        if not self._is_monitoring or not schedule.is_due(self._read_at):
+        """When a poll is due, read the counters and update `problems`."""
+        if not self._is_monitoring or not schedule.is_due(self._next_poll_at):
             return
         now = schedule.now
         try:
@@ -74,36 +75,37 @@ class CounterCheck:
             self._drops.record(increments, now)
             self.internet.record(increments, now)
             self.problems = list(self._drops.problems(self._dropping_chains, now))
-            self.problems += [_NO_INTERNET] if self.internet.is_down else []
+            self.problems += [_NO_INTERNET_PROBLEM] if self.internet.is_down else []
             if increments:
-                self._busy_until = now + IDLE_SECONDS
-        self._read_at = now + (BUSY_SECONDS if now < self._busy_until else IDLE_SECONDS)
+                self._fast_polls_until = now + IDLE_SECONDS
+        self._next_poll_at = now + (BUSY_SECONDS if now < self._fast_polls_until else IDLE_SECONDS)
 
     def _poll_counters(self) -> Counter[str]:
         """Read the counters, and return their growth since the last call. Loading the table resets them to 0."""
-        last, self._raw_counters = self._raw_counters, _list_counters()
-        if self._raw_counters == last:
+        previous_raw, self._raw_counters = self._raw_counters, _list_counters()
+        if self._raw_counters == previous_raw:
             return Counter()
-        before, self._counts = self._counts, Counter(dict(map(_name_and_packets, self._raw_counters)))
-        if last is None:
+        previous_counts, self._counts = self._counts, Counter(dict(map(_name_and_packets, self._raw_counters)))
+        if previous_raw is None:
             return Counter()
-        return self._counts - before if self._counts >= before else +self._counts
+        was_reset = not self._counts >= previous_counts
+        return self._counts - (Counter() if was_reset else previous_counts)
 
     def _dropping_chains(self, hook: str, families: Collection[int]) -> Sequence[str]:
         """The commands that list the suspect chains. Slow, so cached until the next `host_checked`."""
-        if (hook, *families) not in self._suspects:
-            self._suspects[hook, *families] = listings_of_dropping_chains(hook, families)
-        return self._suspects[hook, *families]
+        if (hook, *families) not in self._suspect_chains:
+            self._suspect_chains[hook, *families] = listings_of_dropping_chains(hook, families)
+        return self._suspect_chains[hook, *families]
 
 
 def _list_counters() -> list[bytes]:
     """The attributes of each counter. Raises `LocalError`."""
     with translate_errors("read the nftables counters", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
-        messages = kernel.request(_GET_OBJECT, DUMP, _FAMILY_INET + text_attribute(_TABLE_OF_OBJECT, TABLE))
+        messages = kernel.request(_NFT_MSG_GETOBJ, DUMP, _FAMILY_INET + text_attribute(_NFTA_OBJ_TABLE, TABLE))
     return [bytes(message[HEADER_BYTES + len(_FAMILY_INET) :]) for message in messages]
 
 
 def _name_and_packets(counter: bytes) -> tuple[str, int]:
     fields = dict(attributes(memoryview(counter)))
-    name = bytes(fields[_NAME_OF_OBJECT]).rstrip(b"\0").decode(errors="replace")
-    return name, int.from_bytes(dict(attributes(fields[_DATA_OF_OBJECT])).get(_PACKETS_OF_COUNTER, b""))
+    name = bytes(fields[_NFTA_OBJ_NAME]).rstrip(b"\0").decode(errors="replace")
+    return name, int.from_bytes(dict(attributes(fields[_NFTA_OBJ_DATA])).get(_NFTA_COUNTER_PACKETS, b""))

@@ -35,7 +35,7 @@ from smeg.problems.host import EXIT_DIVERTED
 
 
 def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts:
-    """Everything but the sysctls, including the routes to `networks`. Raises `LocalError`."""
+    """Read the host's network state, with the routes to `networks` but without the sysctls. Raises `LocalError`."""
     addresses: defaultdict[int, list[IPv4Interface | IPv6Interface]] = defaultdict(list)
     for index, address in ip.all_addresses():
         # Each container has an interface with only a link-local address, and they come and go all the time.
@@ -43,56 +43,58 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
             addresses[index].append(address)
     resolvers = effective_nameservers()
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_CHECKED, *map(ip_network, resolvers)})
-    wide = [route for route in routes if route.is_default_like and route.kind == "unicast" and not route.is_own]
-    defaults = [route for route in wide if not route.prefix.prefixlen]
-    links, mesh_addresses, indexes, bridges = [], [], {}, {}
+    default_like = [route for route in routes if route.is_default_like and route.kind == "unicast" and not route.is_own]
+    defaults = [route for route in default_like if not route.prefix.prefixlen]
+    links, mesh_addresses, mesh_indexes, bridges = [], [], {}, {}
     for index, name in socket.if_nameindex():
-        families = frozenset(route.prefix.version for route in defaults if route.interface == name)
+        default_families = frozenset(route.prefix.version for route in defaults if route.interface == name)
         if name.startswith(MESH_PREFIX):
             mesh_addresses += [each.ip for each in addresses[index]]
-            indexes[name] = index
-        elif name not in ("lo", SINK_INTERFACE) and can_be_named(name) and (addresses[index] or families):
+            mesh_indexes[name] = index
+        elif name not in ("lo", SINK_INTERFACE) and can_be_named(name) and (addresses[index] or default_families):
             # A bridge with a default route is an uplink, whatever its ports look like.
-            is_for_containers = not families and is_container_bridge(name)
-            links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_for_containers))
+            is_for_containers = not default_families and is_container_bridge(name)
+            links.append(HostLink(name, tuple(addresses[index]), default_families, is_tunnel(name), is_for_containers))
             if is_for_containers:
                 bridges[index] = name
+    on_mesh_links = ((index, each) for index in mesh_indexes.values() for each in addresses[index])
     gateways = (route.gateway for route in defaults if route.gateway is not None)
     return HostFacts(
         links=tuple(links),
         mesh_addresses=tuple(mesh_addresses),
-        mesh_indexes=indexes,
+        mesh_indexes=mesh_indexes,
         ipv4_routes=tuple(routed_ipv4(routes)),
         routes=tuple(routes),
         resolvers=tuple(resolvers),
         servers=(*gateways, *nameservers()),
         first_ephemeral_port=first_ephemeral_port(),
         user=os.geteuid(),
-        foreign_rules={family: _other_rules(ip.foreign_rules(family), wide, family) for family in (4, 6)},
-        mesh_ipv6=tuple(
-            (at, each.ip) for at in indexes.values() for each in addresses[at] if isinstance(each, IPv6Interface)
-        ),
+        foreign_rules={family: _summarize_rules(ip.foreign_rules(family), default_like, family) for family in (4, 6)},
+        mesh_ipv6=tuple((index, each.ip) for index, each in on_mesh_links if isinstance(each, IPv6Interface)),
         outside_ipv6=outside_ipv6(),
-        ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in indexes.values()),
+        ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in mesh_indexes.values()),
         container_bridges=bridges,
     )
 
 
-def _other_rules(listed: list[ForeignRule] | None, wide: list[ListedRoute], family: int) -> ForeignRuleSummary:
+def _summarize_rules(
+    listed: list[ForeignRule] | None, default_like: list[ListedRoute], family: int
+) -> ForeignRuleSummary:
     """Summarize the foreign rules of one IP version, and find a *diversion*: a rule that captures all traffic, as a
-    full-tunnel VPN's does. `wide` are the foreign default routes, including split ones such as 0.0.0.0/1."""
+    full-tunnel VPN's does. `default_like` are the foreign default routes, including split ones such as 0.0.0.0/1."""
     if listed is None:
         return ForeignRuleSummary()
     catch_all = [rule for rule in listed if rule.is_catch_all]
-    local = next((rule.priority for rule in catch_all if rule.table == LOCAL_TABLE), 0)
-    interfaces = {route.table: route.interface for route in reversed(wide) if route.prefix.version == family}
+    local_priority = next((rule.priority for rule in catch_all if rule.table == LOCAL_TABLE), 0)
+    interfaces = {route.table: route.interface for route in reversed(default_like) if route.prefix.version == family}
+    # The first rule that leads every packet to a default route, or to the main table.
     first = next((rule for rule in catch_all if rule.table == MAIN_TABLE or rule.table in interfaces), None)
     diversion = None
     # A rule for the main table is a diversion, too, if it precedes smegmesh's rules for shared subnets.
     if first and first.table in interfaces and (first.table != MAIN_TABLE or first.priority < INTERFACE_RULES.stop):
         name = interfaces[first.table]
         diversion = Diversion(first.priority, first.table, name, is_tunnel(name))
-    return ForeignRuleSummary(local, first is not None, diversion, tuple(listed))
+    return ForeignRuleSummary(local_priority, first is not None, diversion, tuple(listed))
 
 
 def check_no_other_vpn() -> None:

@@ -34,7 +34,7 @@ LIFTED_FILE = "exit.nft.lifted"
 
 def lift_kill_switch(folder: Path) -> bool:
     """Turn off the kill switch. Returns whether it was saved for the next boot. Raises `LocalError`."""
-    table = _read(folder / BOOT_FILE)
+    table = _read_if_exists(folder / BOOT_FILE)
     if table is not None:
         write_file(folder / LIFTED_FILE, table, PRIVATE_FILE)
     remove_kill_switch(folder)
@@ -43,15 +43,15 @@ def lift_kill_switch(folder: Path) -> bool:
 
 def restore_kill_switch(folder: Path) -> bool:
     """Load the saved table, if there is one. Returns whether the kill switch had been lifted. Raises `LocalError`."""
-    lifted = _read(folder / LIFTED_FILE)
-    table = lifted or _read(folder / BOOT_FILE)
+    lifted_table = _read_if_exists(folder / LIFTED_FILE)
+    table = lifted_table or _read_if_exists(folder / BOOT_FILE)
     if table is None:
         return False
     _load_table(table)
-    if lifted is not None:
-        write_file(folder / BOOT_FILE, lifted, PRIVATE_FILE)
+    if lifted_table is not None:
+        write_file(folder / BOOT_FILE, lifted_table, PRIVATE_FILE)
         remove_file(folder / LIFTED_FILE)
-    return lifted is not None
+    return lifted_table is not None
 
 
 def restore_routing(config: Config) -> None:
@@ -67,11 +67,13 @@ def restore_routing(config: Config) -> None:
         facts = read_facts(ip)
         facts = replace(facts, sysctls=sysctls.update_baseline(link.name for link in facts.links))
         _, plan = plan_host(HostSettings(exit=exit_setting), (), facts, has_kill_switch=True)
-        # Without these, a strict `rp_filter` would drop what the routing rules exempt.
-        problem = sysctls.ensure({name: value for name, value in plan.sysctls.items() if "valid_mark" in name}, ())
+        # Without `src_valid_mark`, a strict `rp_filter` would drop the traffic that the routing rules exempt.
+        sysctl_problem = sysctls.ensure(
+            {name: value for name, value in plan.sysctls.items() if "valid_mark" in name}, ()
+        )
         routing_problems = HostRouting(ip).add_exit(plan)
-        if first := next(iter(routing_problems), problem):
-            raise LocalError(first.code, first.message, first.hint)
+        if first_problem := next(iter(routing_problems), sysctl_problem):
+            raise LocalError(first_problem.code, first_problem.message, first_problem.hint)
 
 
 def restore_after_boot(config: Config) -> None:
@@ -79,7 +81,7 @@ def restore_after_boot(config: Config) -> None:
 
     def restore() -> None:
         try:
-            if table := _read(config.state_dir / BOOT_FILE):
+            if table := _read_if_exists(config.state_dir / BOOT_FILE):
                 _load_table(table)
         finally:
             restore_routing(config)
@@ -89,10 +91,11 @@ def restore_after_boot(config: Config) -> None:
 
 
 def _load_table(table: bytes) -> None:
+    """Load a saved `nft` script, unless the kernel already has a kill switch. Raises `LocalError`."""
     if has_kill_switch():
         return
     text = table.decode(errors="replace")
-    # The daemon's user may have written the file, even if the folder is root's now.
+    # Refuse `include`: the unprivileged daemon may have written the file, even if root owns the folder now.
     if "include" in text:
         error = "the saved table includes other files"
     else:
@@ -102,7 +105,7 @@ def _load_table(table: bytes) -> None:
         raise LocalError("block-failed", f"cannot turn on the kill switch: {error}", hint)
 
 
-def _read(file: Path) -> bytes | None:
+def _read_if_exists(file: Path) -> bytes | None:
     refuse_link(file)
     with store_errors(f"read {file}"):
         return file.read_bytes() if file.exists() else None

@@ -35,12 +35,12 @@ BOOT_FILE = "exit.nft"
 
 
 class HostReconciler:
-    """`folder` is the state folder. For use from one thread. `close` has to be called, and leaves the host as it is."""
+    """Applies each new plan to the kernel. Not thread-safe. The owner must call `close`, which undoes no plan."""
 
-    def __init__(self, folder: Path, changed: ChangeCallback) -> None:
-        self._boot_file = folder / BOOT_FILE
+    def __init__(self, state_folder: Path, on_sysctl_change: ChangeCallback) -> None:
+        self._boot_file = state_folder / BOOT_FILE
         self._saved_for_boot: Filter | None = None
-        self._sysctls = SysctlManager(folder, changed)
+        self._sysctls = SysctlManager(state_folder, on_sysctl_change)
         self._firewalls = Firewalls()
         self.tables = tables.Tables()
         self._ip = RouteSocket()
@@ -50,26 +50,27 @@ class HostReconciler:
         self.tables.close()
         self._ip.close()
 
-    def read(self, networks: Collection[Network] = ()) -> HostFacts:
-        """Read the host's current state, including the routes to `networks`. Raises `LocalError`."""
+    def refresh_facts(self, networks: Collection[Network] = ()) -> HostFacts:
+        """Read the host's state, including the routes to `networks`, and adopt any sysctls that the host's owner has
+        changed as the values to restore later. Raises `LocalError`."""
         facts = read_facts(self._ip, networks)
         return replace(facts, sysctls=self._sysctls.update_baseline(_interface_names(facts)))
 
     def apply(
         self,
         plan: HostPlan,
-        unfiltered: Callable[[], HostPlan],
+        build_fallback_plan: Callable[[], HostPlan],
         facts: HostFacts,
         interfaces: Collection[str],
         opens_firewalls: bool,
     ) -> ApplyResult:
-        """`unfiltered` builds the fallback plan, for when the nftables table cannot be loaded. `interfaces` are the
-        mesh interfaces that this daemon has or had."""
+        """Run the four steps, for the mesh `interfaces` that this daemon has or had. If the main table cannot be
+        loaded, steps 3 and 4 use the fallback plan. Foreign firewalls are changed only if `opens_firewalls`."""
         sysctl_problem = self._sysctls.restore(plan.sysctls)
         error = self.tables.ensure_packet_path(plan.packet_path, interfaces)
         boot_problem = self._save_for_boot(plan.at_boot)
         if error:
-            plan = unfiltered()
+            plan = build_fallback_plan()
             sysctl_problem = self._sysctls.restore(plan.sysctls)
         routing_problems = self._routing.apply(plan, interfaces)
         sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.lasting_sysctls) or sysctl_problem
@@ -109,12 +110,13 @@ def is_kill_switch_active() -> bool:
 
 
 def remove_kill_switch(folder: Path) -> None:
-    """Remove the kill switch while no daemon runs. Shared subnets and access rules stay. Raises `LocalError`."""
+    """Remove the kill switch while no daemon runs. Running meshes keep their other rules. Raises `LocalError`."""
     if mesh_interfaces():
         error = tables.remove_exit_chains()
     else:
-        with closing(tables.Tables()) as own:
-            error = own.ensure_packet_path(None, ())
+        # No mesh interface is left to protect, so remove the whole main table. Access rules have their own tables.
+        with closing(tables.Tables()) as own_tables:
+            error = own_tables.ensure_packet_path(None, ())
     if error and tables.has_kill_switch():
         raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
     remove_file(folder / BOOT_FILE)

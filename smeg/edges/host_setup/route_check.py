@@ -1,4 +1,4 @@
-"""Runs the route lookups of `smeg/host/misrouting.py` after a route or rule has changed, at most once a second."""
+"""Detects foreign routes and rules that misroute mesh traffic, by kernel route lookups (`smeg/host/misrouting.py`)."""
 
 from __future__ import annotations
 
@@ -55,38 +55,40 @@ class RouteChanges:
 
 
 class RouteCheck:
-    """Reports misrouting only after `CONFIRMATIONS` checks in a row have found it, each with a new snapshot of the host
-    (`Layout`). A snapshot may be stale a moment after it was read, and smegmesh may be about to restore its own
-    routes."""
+    """Reports misrouting after `CONFIRMATIONS` checks in a row have found it, each with a new snapshot of the host
+    (`Layout`). One snapshot may be stale already, or smegmesh may be about to restore its own routes."""
 
     def __init__(self) -> None:
         self.problems: list[Problem] = []
-        self._findings: deque[list[Problem]] = deque([[]] * CONFIRMATIONS, maxlen=CONFIRMATIONS)
+        self._recent_results: deque[list[Problem]] = deque([[]] * CONFIRMATIONS, maxlen=CONFIRMATIONS)
         self._layout: Layout | None = None
         self._tunnels: TunnelPackets = {}
-        self._has_failed = False
+        self._lookup_failed = False
         self._paused_until = 0.0
 
     @property
     def needs_layout_at(self) -> float | None:
         """When a new snapshot is needed to confirm a finding. None if no finding is unconfirmed."""
-        return None if self.problems == self._findings[-1] else self._paused_until
+        return None if self.problems == self._recent_results[-1] else self._paused_until
 
     def act(self, layout: Layout, tunnels: TunnelPackets, schedule: Schedule) -> None:
+        """Check a new or changed snapshot, at most once per `PAUSE_SECONDS`. `tunnels` are sample WireGuard packets."""
         if layout is self._layout:
             return
-        is_stable = self.needs_layout_at is None and not self._has_failed
+        is_stable = self.needs_layout_at is None and not self._lookup_failed
         if is_stable and (layout, tunnels) == (self._layout, self._tunnels):
             self._layout = layout
         elif schedule.is_due(self._paused_until):
             self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + PAUSE_SECONDS
-            self._findings.append(self._check(layout, tunnels))
-            self.problems = [each for each in self._findings[-1] if all(each in found for found in self._findings)]
+            self._recent_results.append(self._check(layout, tunnels))
+            self.problems = [
+                each for each in self._recent_results[-1] if all(each in found for found in self._recent_results)
+            ]
 
     def _check(self, layout: Layout, tunnels: TunnelPackets) -> list[Problem]:
-        self._has_failed = False
+        self._lookup_failed = False
         try:
             return routing_problems(layout, tunnels, look_up)
         except OSError as error:
-            self._has_failed = True
+            self._lookup_failed = True
             return [INTERFACE_FAILED.problem(f"cannot look up routes: {error.strerror}")]

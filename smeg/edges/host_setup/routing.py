@@ -30,43 +30,42 @@ from smeg.model.host_setup.kernel_routing import (
 )
 from smeg.replacing import replace
 
-_DEAD_END_KINDS = ("bridge", "dummy", "wireguard")
+_SINK_LINK_KINDS = ("bridge", "dummy", "wireguard")
 """Link types for `SINK_INTERFACE`, the kill switch's dummy interface, by preference. Without ports or peers, each of
 them discards all packets."""
-_DEAD_END_MTU = 1500
-_EXIT_RULES_OF_RELEASE_3 = (21244, 32770)
+_SINK_MTU = 1500
+_EXIT_PRIORITIES_OF_RELEASE_1_2 = (21244, 32770)
 
 
 class HostRouting:
-    """`ip` must be used from one thread only."""
+    """Changes the kernel through the rtnetlink socket `ip`. Not thread-safe."""
 
     def __init__(self, ip: RouteSocket) -> None:
         self._ip = ip
         self._problems: list[Problem] = []
 
     def apply(self, plan: HostPlan, interfaces: Collection[str]) -> tuple[Problem, ...]:
-        """`interfaces` are the mesh interfaces of this daemon. Additions precede removals (make before break). A step
-        that fails does not stop the others. Returns the problems."""
+        """Make the kernel match `plan`, for this daemon's mesh `interfaces`. Additions precede removals (make before
+        break). A step that fails does not stop the others. Returns the problems."""
         self._problems = []
         if any(route.interface == SINK_INTERFACE for route in plan.routes):
             with self._collect_errors():
-                self._ensure_dead_end()
+                self._ensure_sink_interface()
         indexes = {name: index for index, name in socket.if_nameindex()}
         self._set_addresses(plan.addresses, {name: indexes[name] for name in interfaces if name in indexes})
-        others = {index for name, index in indexes.items() if name.startswith(MESH_PREFIX) and name not in interfaces}
+        foreign = {index for name, index in indexes.items() if name.startswith(MESH_PREFIX) and name not in interfaces}
         with self._collect_errors():
-            self._set_routes_and_rules(plan, indexes, others)
+            self._set_routes_and_rules(plan, indexes, foreign)
         if SINK_INTERFACE in indexes and not any(route.interface == SINK_INTERFACE for route in plan.routes):
             with self._collect_errors():
                 self._ip.remove_link(indexes[SINK_INTERFACE])
         return tuple(self._problems)
 
     def add_exit(self, plan: HostPlan) -> tuple[Problem, ...]:
-        """Add the kill switch's missing routes and rules, and remove nothing. `plan` is for a host without meshes.
-        Returns the problems."""
+        """Only add the kill switch's missing routes and rules, from a `plan` without meshes. Returns the problems."""
         self._problems = []
         with self._collect_errors():
-            self._ensure_dead_end()
+            self._ensure_sink_interface()
         indexes = {name: index for index, name in socket.if_nameindex()}
         with self._collect_errors():
             rules = frozenset(rule for rule in plan.rules if rule.priority in EXIT_RULES)
@@ -77,7 +76,7 @@ class HostRouting:
     def remove_exit(self) -> None:
         """Remove only the routes and rules for using an exit node. Raises `LocalError`."""
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
-            if rule.priority in EXIT_RULES or (rule.priority in _EXIT_RULES_OF_RELEASE_3 and not rule.unmarked):
+            if rule.priority in EXIT_RULES or (rule.priority in _EXIT_PRIORITIES_OF_RELEASE_1_2 and not rule.unmarked):
                 self._ip.remove_rule(rule)
         for route in self._ip.routes(4):
             if route.table == UNMARKED_TABLE and not route.prefix.prefixlen:
@@ -85,6 +84,7 @@ class HostRouting:
         Routes(self._ip).remove_exit_routes()
         if link := self._ip.find_link(SINK_INTERFACE):
             self._ip.remove_link(link.index)
+        # The IPv6 rules of the mesh interfaces are obsolete once their extra tables are empty.
         if all(route.table == MAIN_TABLE for route in self._ip.routes(6)):
             for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
                 if _is_interface_rule(rule):
@@ -94,16 +94,16 @@ class HostRouting:
         """Whether the kill switch's unreachable route exists. Raises `LocalError`."""
         return any(route.kind == "unreachable" for route in self._ip.routes(6))
 
-    def _ensure_dead_end(self) -> None:
+    def _ensure_sink_interface(self) -> None:
         if self._ip.find_link(SINK_INTERFACE) is None:
-            for kind in _DEAD_END_KINDS:
+            for kind in _SINK_LINK_KINDS:
                 try:
                     self._ip.create_link(SINK_INTERFACE, kind)
                     break
                 except LocalError as error:
-                    if error.problem.code != "no-backend" or kind == _DEAD_END_KINDS[-1]:
+                    if error.problem.code != "no-backend" or kind == _SINK_LINK_KINDS[-1]:
                         raise
-        self._ip.bring_up(SINK_INTERFACE, _DEAD_END_MTU)
+        self._ip.bring_up(SINK_INTERFACE, _SINK_MTU)
 
     def _set_addresses(self, wanted: Mapping[str, IPv4Address], indexes: Mapping[str, int]) -> None:
         """Add before removing, because an interface loses its routes with its last address. Addresses that the user has
@@ -111,21 +111,23 @@ class HostRouting:
         for name, index in indexes.items():
             with self._collect_errors():
                 link = self._ip.link_at(index)
-                found = {each for at, each in self._ip.all_addresses() if at == index and _may_be_mesh_address(each)}
-                own = {IPv4Interface(wanted[name])} if name in wanted else set()
-                for address in own - found:
+                on_link = (each for link_index, each in self._ip.all_addresses() if link_index == index)
+                present = set(filter(_may_be_mesh_address, on_link))
+                planned = {IPv4Interface(wanted[name])} if name in wanted else set()
+                for address in planned - present:
                     self._ip.add_address(link, address)
-                for each in found - own:
+                for each in present - planned:
                     self._ip.remove_address(link, each)
 
-    def _set_routes_and_rules(self, plan: HostPlan, indexes: Mapping[str, int], others: Collection[int]) -> None:
-        """`others` are the indexes of another daemon's interfaces."""
+    def _set_routes_and_rules(self, plan: HostPlan, indexes: Mapping[str, int], foreign: Collection[int]) -> None:
+        """Add missing routes and rules, and remove obsolete ones, except another daemon's (`foreign` ifindexes)."""
         all_ipv6 = self._ip.routes(6)
-        ipv6 = (route for route in all_ipv6 if route.metric >= SINK_METRIC)
-        routes = {route for route in (*self._ip.routes(4), *ipv6) if route.index not in others}
+        # IPv6 routes with a lower metric are managed per mesh interface.
+        own_ipv6 = (route for route in all_ipv6 if route.metric >= SINK_METRIC)
+        routes = {route for route in (*self._ip.routes(4), *own_ipv6) if route.index not in foreign}
         rules = self._own_rules()
         wanted = self._add_missing(plan, indexes, routes, rules)
-        if any(route.index in others and route.table != MAIN_TABLE for route in all_ipv6):
+        if any(route.index in foreign and route.table != MAIN_TABLE for route in all_ipv6):
             # The other daemon needs rules for its own gossip port.
             rules = {rule for rule in rules if not _is_interface_rule(rule)}
         for rule in sorted(rules - plan.rules, key=order_of_adding, reverse=True):

@@ -38,7 +38,7 @@ _PER_INTERFACE = (
     "ipv6/conf/{}/force_forwarding",
     "ipv6/conf/{}/accept_ra",
 )
-_OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORWARDING[6], *_PER_INTERFACE)))
+_MANAGED_SYSCTL = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORWARDING[6], *_PER_INTERFACE)))
 """An allowlist for the names in the file, which a less privileged daemon may have written."""
 _ON = "1"
 _BORROWED = "2"
@@ -47,18 +47,18 @@ ChangeCallback = Callable[[str, str, str, bool], None]
 
 
 class SysctlManager:
-    """`folder` is the state folder."""
+    """Tracks the sysctls that smegmesh has changed, by their path below /proc/sys/net. `folder` is the state folder."""
 
     def __init__(self, folder: Path, changed: ChangeCallback) -> None:
         self._file = folder / FILE
-        memory = MEMORY_FOLDER if is_daemon_user(os.geteuid()) else "/run"
-        self._file_in_memory = Path(memory, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
+        tmpfs_folder = MEMORY_FOLDER if is_daemon_user(os.geteuid()) else "/run"
+        self._tmpfs_file = Path(tmpfs_folder, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
         self._on_change = changed
-        self._former, self._has_borrowed = self._load()
+        self._originals, self._has_borrowed = self._load()
         """The former values of the changed sysctls, in order of change, and whether `_BORROWED` was written. Release
         1.3 wrote 1, so without this flag a 1 need not be the owner's."""
-        self._saved = dict(self._former), self._has_borrowed
-        self._wanted: Sysctls = {}
+        self._saved = dict(self._originals), self._has_borrowed
+        self._last_wanted: Sysctls = {}
 
     @staticmethod
     def read(interfaces: Iterable[str]) -> dict[str, str]:
@@ -72,53 +72,57 @@ class SysctlManager:
         present = self.read(interfaces)
         if present.get(GLOBAL_FORWARDING[4]) == _ON:
             # The owner has turned on IPv4 forwarding for all interfaces since.
-            self._forget(name for name in self._former if name.startswith("ipv4/") and name.endswith("/forwarding"))
-        self._yield_global_forwarding()
-        return present | {name: value for name, value in self._former.items() if name in present}
+            self._never_restore(
+                name for name in self._originals if name.startswith("ipv4/") and name.endswith("/forwarding")
+            )
+        self._adopt_owners_forwarding()
+        return present | {name: value for name, value in self._originals.items() if name in present}
 
     def restore(self, wanted: Container[str]) -> Problem | None:
         """Restore the former value of every changed sysctl that is not in `wanted`."""
-        self._yield_global_forwarding()
+        self._adopt_owners_forwarding()
         try:
-            for name in [each for each in reversed(self._former) if each not in wanted]:
-                self._write(name, self._former[name], is_repair=False)
-                self._forget([name])
+            for name in [each for each in reversed(self._originals) if each not in wanted]:
+                self._write(name, self._originals[name], is_repair=False)
+                self._never_restore([name])
             self._save()
         except LocalError as error:
             return error.problem
         return None
 
-    def ensure(self, wanted: Sysctls, lasting: Container[str]) -> Problem | None:
-        """Set these values. Those in `lasting` will not be restored."""
+    def ensure(self, wanted: Sysctls, permanent: Container[str]) -> Problem | None:
+        """Set these values. Those in `permanent` will not be restored."""
         problems = []
-        self._yield_global_forwarding()
-        self._forget(name for name in self._former if name in lasting)
-        if GLOBAL_FORWARDING[6] in wanted and GLOBAL_FORWARDING[6] not in lasting:
+        self._adopt_owners_forwarding()
+        self._never_restore(name for name in self._originals if name in permanent)
+        if GLOBAL_FORWARDING[6] in wanted and GLOBAL_FORWARDING[6] not in permanent:
             wanted = {**wanted, GLOBAL_FORWARDING[6]: _BORROWED}
         for name, value in wanted.items():
             try:
-                if name not in lasting:
-                    self._remember(name, value)
-                self._write(name, value, is_repair=self._wanted.get(name) == value)
+                if name not in permanent:
+                    self._save_original(name, value)
+                self._write(name, value, is_repair=self._last_wanted.get(name) == value)
                 if (name, value) == (GLOBAL_FORWARDING[6], _BORROWED):
                     self._has_borrowed = True
                     self._save()
             except LocalError as error:
                 problems.append(error.problem)
-        self._wanted = wanted
+        self._last_wanted = wanted
         return problems[0] if problems else None
 
-    def _yield_global_forwarding(self) -> None:
+    def _adopt_owners_forwarding(self) -> None:
         """If the owner has enabled global IPv6 forwarding since it was borrowed, never restore it. Nor restore
         `accept_ra`, whose former value would cost the host its default route."""
         if self._has_borrowed and read_kernel_file(_NET / GLOBAL_FORWARDING[6]) == _ON:
-            self._forget(name for name in self._former if name == GLOBAL_FORWARDING[6] or name.endswith("/accept_ra"))
+            self._never_restore(
+                name for name in self._originals if name == GLOBAL_FORWARDING[6] or name.endswith("/accept_ra")
+            )
 
-    def _remember(self, name: str, value: str) -> None:
+    def _save_original(self, name: str, value: str) -> None:
         """Save the current value to disk, before it is changed to `value`. Raises `LocalError`."""
         present = read_kernel_file(_NET / name)
         if present not in ("", value):
-            self._former.setdefault(name, present)
+            self._originals.setdefault(name, present)
             # The sysctls of a mesh interface vanish with it, so they are not saved, and a full disk cannot block them.
             if f"/{MESH_PREFIX}" not in name:
                 self._save()
@@ -139,14 +143,14 @@ class SysctlManager:
             raise NO_PERMISSION.error(message, remedy, setting=_container_option(name, value)) from error
         self._on_change(name, present, value, is_repair)
 
-    def _forget(self, names: Iterable[str]) -> None:
+    def _never_restore(self, names: Iterable[str]) -> None:
         for name in list(names):
-            del self._former[name]
-        self._has_borrowed &= GLOBAL_FORWARDING[6] in self._former
+            del self._originals[name]
+        self._has_borrowed &= GLOBAL_FORWARDING[6] in self._originals
 
     def _save(self) -> None:
         """Raises `LocalError`."""
-        persistent = {name: value for name, value in self._former.items() if f"/{MESH_PREFIX}" not in name}
+        persistent = {name: value for name, value in self._originals.items() if f"/{MESH_PREFIX}" not in name}
         if (persistent, self._has_borrowed) == self._saved:
             return
         if persistent:
@@ -154,7 +158,7 @@ class SysctlManager:
             self._write_file(orjson.dumps(saved))
         else:
             remove_file(self._file)
-            self._remove_file_in_memory()
+            self._remove_tmpfs_file()
         self._saved = persistent, self._has_borrowed
 
     def _write_file(self, data: bytes) -> None:
@@ -163,32 +167,32 @@ class SysctlManager:
             write_file(self._file, data, PRIVATE_FILE)
         except LocalError as error:
             try:
-                write_file(self._file_in_memory, data, PRIVATE_FILE)
+                write_file(self._tmpfs_file, data, PRIVATE_FILE)
             except LocalError:
                 raise error from None
         else:
-            self._remove_file_in_memory()
+            self._remove_tmpfs_file()
 
-    def _remove_file_in_memory(self) -> None:
+    def _remove_tmpfs_file(self) -> None:
         # Where /run is read-only, even the removal of a missing file fails.
-        if self._file_in_memory.exists():
-            remove_file(self._file_in_memory)
+        if self._tmpfs_file.exists():
+            remove_file(self._tmpfs_file)
 
     def _load(self) -> tuple[dict[str, str], bool]:
-        """Returns `_former` and `_has_borrowed`. Empty if the file is missing, damaged, or from an earlier boot."""
+        """Returns `_originals` and `_has_borrowed`. Empty if the file is missing, damaged, or from another boot."""
         try:
-            found = orjson.loads((self._file_in_memory if self._file_in_memory.exists() else self._file).read_bytes())
+            found = orjson.loads((self._tmpfs_file if self._tmpfs_file.exists() else self._file).read_bytes())
         except (OSError, ValueError):
             return {}, False
         match found:
             case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
-                own = {name: str(value) for name, value in former.items() if _OWN_SETTING.fullmatch(name)}
+                own = {name: str(value) for name, value in former.items() if _MANAGED_SYSCTL.fullmatch(name)}
                 return own, found.get("has_borrowed") is True
         return {}, False
 
 
 def _container_option(name: str, value: str) -> str:
-    """The container option for the hint. It names all interfaces, as it applies before a mesh interface exists."""
+    """The `--sysctl` value to suggest for a container. It uses `all`, because the mesh interface comes later."""
     family, _, _, setting = name.split("/")
     if setting.endswith("forwarding"):
         setting, value = "forwarding", _ON

@@ -1,5 +1,4 @@
-"""A child process that passes commands to libnftables(3), and keeps the library's netlink socket open until its input
-ends.
+"""Runs as a child process that passes commands to libnftables(3), keeping one netlink socket open until EOF.
 
 The socket owns the tables with `flags owner` (`owned_tables.py`). The library cannot run in the daemon: its select(2)
 aborts the process for a descriptor above 1,023, and a peer with a thousand clients has no lower one left.

@@ -18,9 +18,10 @@ from smeg.host.rules_filter import closed_filter, pausing_filter
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
 
-_EXIT_OF_RELEASE_3 = "smeg-exit"
-_OFFER_OF_RELEASE_3 = "smeg-offer"
-_REWRITING = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
+_LEGACY_EXIT_TABLE = "smeg-exit"
+_LEGACY_EXIT_NODE_TABLE = "smeg-offer"
+"""The tables of release 1.2 for using an exit node, and for being one."""
+_REWRITE_TEST = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
 
 
 class Tables:
@@ -31,13 +32,12 @@ class Tables:
         self._can_rewrite: bool | None = None
         self._tables: dict[str, NftablesTable] = {}
         self._loaded: dict[str, Filter] = {}
-        self._inherited = mesh_interfaces()
+        self._maybe_in_use = mesh_interfaces()
         """The interfaces that may have carried connections before this daemon has loaded a table for them."""
-        self._successors: dict[str, str] = {}
+        self._replaced_by: dict[str, str] = {}
         """For the table of each interface from before a key rotation, the table that has replaced it."""
         self._migrated: set[str] | None = None
-        """The interfaces whose tables from releases 0.1 to 1.2 have been removed. None until the first successful
-        load."""
+        """The interfaces whose legacy tables (releases 0.1 to 1.2) were removed. None until a load succeeds."""
 
     def close(self) -> None:
         self.owned.close()
@@ -45,18 +45,18 @@ class Tables:
     def can_rewrite_packets(self) -> bool:
         """Whether the kernel allows stateless address rewriting. Other `nft` errors surface when a table is loaded."""
         if self._can_rewrite is None:
-            checked = run(["nft", "--check", _REWRITING], timeout=TIMEOUT_SECONDS)
-            if checked.worked or "Operation not" in checked.error:
-                self._can_rewrite = checked.worked
+            result = run(["nft", "--check", _REWRITE_TEST], timeout=TIMEOUT_SECONDS)
+            if result.worked or "Operation not" in result.error:
+                self._can_rewrite = result.worked
         return bool(self._can_rewrite)
 
     def ensure_packet_path(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
         """Load or remove the main table. The same transaction removes the tables of releases 0.1 to 1.2."""
         is_first = self._migrated is None
-        new = set(interfaces) - (self._migrated or set())
-        error = self._ensure(TABLE, wanted, _legacy_removals(new, of_host=is_first))
+        unmigrated = set(interfaces) - (self._migrated or set())
+        error = self._ensure(TABLE, wanted, _legacy_removals(unmigrated, include_host_tables=is_first))
         if not error:
-            self._migrated = new | (self._migrated or set())
+            self._migrated = unmigrated | (self._migrated or set())
         return error
 
     def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> str:
@@ -66,22 +66,23 @@ class Tables:
         if wanted is None:
             if name not in self._loaded and self._table(name).exists():
                 return ""
-            has_table = bool(former) and self._table(former).exists()
-            closed = closed_filter([interface, "" if has_table else former_interface])
-            return self._load_rules(self._loaded.get(name, closed), interface, former_interface)
+            has_former_table = bool(former) and self._table(former).exists()
+            deny_all = closed_filter([interface, "" if has_former_table else former_interface])
+            return self._load_rules(self._loaded.get(name, deny_all), interface, former_interface)
         error = self._load_rules(wanted, interface, former_interface)
-        self._successors.pop(name, None)
-        if error or not former or self._successors.get(former) == name:
+        self._replaced_by.pop(name, None)
+        if error or not former or self._replaced_by.get(former) == name:
             return error
         error = self.remove_rules(former_interface)
         if not error:
-            self._successors[former] = name
+            self._replaced_by[former] = name
         return error
 
     def _load_rules(self, wanted: Filter, interface: str, former_interface: str) -> str:
+        """Load an interface's table. If it is missing while the interface is in use, first load a pausing table."""
         name = table_name(interface)
         table = self._table(name)
-        was_in_use = name in self._loaded or interface in self._inherited
+        was_in_use = name in self._loaded or interface in self._maybe_in_use
         if not was_in_use or name in self.owned or (name in self._loaded and table.is_intact()) or table.exists():
             return self._ensure(name, wanted)
         # Connections may have been opened while there was no table. Pause them until conntrack is running.
@@ -90,7 +91,7 @@ class Tables:
         if not error:
             error = self._ensure(name, wanted)
         if error:
-            self._inherited.add(interface)
+            self._maybe_in_use.add(interface)
             table.ensure("")
         return error
 
@@ -99,6 +100,7 @@ class Tables:
         return self._ensure(name, None, removal_script("inet", name))
 
     def _ensure(self, name: str, wanted: Filter | None, preamble: str = "") -> str:
+        """Load or remove (None) a table and its owned copy. `preamble` is an `nft` script for the same transaction."""
         before = self._loaded.get(name)
         update = changed_elements(name, before, wanted) if before is not None and wanted is not None else ""
         table = self._table(name)
@@ -124,6 +126,7 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
     """What filtering is in effect after the access rules failed to load. The kernel keeps the previous table, which may
     be from an earlier daemon."""
     try:
+        # Only real access rules have the chain `towards`. A deny-all table has just the forward chain, `passing`.
         if has_chain(table_name(interface), "towards"):
             return FallbackPolicy.EARLIER_RULES
         return FallbackPolicy.CLOSED if has_chain(table_name(interface), "passing") else FallbackPolicy.OPEN
@@ -134,7 +137,7 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
 def has_kill_switch() -> bool:
     """Whether a table in the kernel has a kill switch, as far as this user may see."""
     try:
-        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(_EXIT_OF_RELEASE_3, "last")
+        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(_LEGACY_EXIT_TABLE, "last")
     except OSError:
         return False
 
@@ -144,17 +147,16 @@ def remove_exit_chains() -> str:
     success. Raises `LocalError` if the chains cannot be queried."""
     with translate_errors("read the nftables tables", "the kernel"):
         chains = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
-        has_earlier_table = has_chain(_EXIT_OF_RELEASE_3, "last")
+        has_legacy_table = has_chain(_LEGACY_EXIT_TABLE, "last")
     commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in chains]
-    if has_earlier_table:
-        commands.append(removal_script("inet", _EXIT_OF_RELEASE_3))
+    if has_legacy_table:
+        commands.append(removal_script("inet", _LEGACY_EXIT_TABLE))
     return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
 
 
-def _legacy_removals(interfaces: Iterable[str], of_host: bool) -> str:
-    """An `nft` script that removes the tables of releases 0.1 to 1.2, except those that are named like a mesh
-    interface."""
+def _legacy_removals(interfaces: Iterable[str], include_host_tables: bool) -> str:
+    """An `nft` script that removes the tables of releases 0.1 to 1.2, unless a mesh now has a table of that name."""
     tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
-    if of_host:
-        tables += [("inet", name) for name in sorted({_EXIT_OF_RELEASE_3, _OFFER_OF_RELEASE_3} - mesh_interfaces())]
+    if include_host_tables:
+        tables += [("inet", name) for name in sorted({_LEGACY_EXIT_TABLE, _LEGACY_EXIT_NODE_TABLE} - mesh_interfaces())]
     return "".join(removal_script(*table) for table in tables)

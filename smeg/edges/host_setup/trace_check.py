@@ -19,7 +19,7 @@ from smeg.problems.kind import without_surrogates
 def checked_by_kernel(predicted: Trace) -> Trace:
     """Add the kernel's result. If packets do not enter a mesh as predicted, show the real first hop and the cause."""
     try:
-        return _checked(predicted)
+        return _verify(predicted)
     except (OSError, LocalError) as error:
         return {
             **predicted,
@@ -27,35 +27,36 @@ def checked_by_kernel(predicted: Trace) -> Trace:
         }
 
 
-def _checked(predicted: Trace) -> Trace:
-    (packet, routed), *others = (resolve_route(ip_address(each), look_up) for each in predicted["addresses"])
-    checked: Trace = {**predicted, "interface": without_surrogates(routed.interface), "notes": list(predicted["notes"])}
+def _verify(predicted: Trace) -> Trace:
+    (packet, lookup), *other_lookups = (resolve_route(ip_address(each), look_up) for each in predicted["addresses"])
+    interface = without_surrogates(lookup.interface)
+    trace: Trace = {**predicted, "interface": interface, "notes": list(predicted["notes"])}
     is_for_mesh = bool(predicted["steps"] and predicted["steps"][0]["mesh"])
-    if (is_for_mesh and not _enters_mesh(routed)) or (predicted["steps"] and not routed.interface):
-        return _failure(checked, packet, routed)
+    if (is_for_mesh and not _enters_mesh(lookup)) or (predicted["steps"] and not lookup.interface):
+        return _misrouted_trace(trace, packet, lookup)
     if is_for_mesh:
-        checked["notes"] += (str(_explain(*each)) for each in others if not _enters_mesh(each[1]))
-    elif routed.kind == "unicast" and not _enters_mesh(routed) and routed.interface != SINK_INTERFACE:
-        checked["notes"].insert(0, _describe_hop(routed))
-    return checked
+        trace["notes"] += (str(_explain(*each)) for each in other_lookups if not _enters_mesh(each[1]))
+    elif lookup.kind == "unicast" and not _enters_mesh(lookup) and lookup.interface != SINK_INTERFACE:
+        trace["notes"].insert(0, _describe_hop(lookup))
+    return trace
 
 
-def _failure(predicted: Trace, packet: Packet, routed: RouteLookup) -> Trace:
-    problem = _explain(packet, routed)
-    first_hop: Step = {"mesh": "", "from": "here", "to": predicted["destination"], "rule": _describe_hop(routed)}
-    steps = [first_hop] if routed.interface else []
+def _misrouted_trace(predicted: Trace, packet: Packet, lookup: RouteLookup) -> Trace:
+    problem = _explain(packet, lookup)
+    first_hop: Step = {"mesh": "", "from": "here", "to": predicted["destination"], "rule": _describe_hop(lookup)}
+    steps = [first_hop] if lookup.interface else []
     return {**predicted, "reached": False, "steps": steps, "problem": problem.message, "hint": problem.hint}
 
 
-def _enters_mesh(routed: RouteLookup) -> bool:
-    return routed.interface.startswith(MESH_PREFIX)
+def _enters_mesh(lookup: RouteLookup) -> bool:
+    return lookup.interface.startswith(MESH_PREFIX)
 
 
-def _describe_hop(routed: RouteLookup) -> str:
-    gateway = f", through the gateway {routed.gateway}" if routed.gateway else ""
-    return without_surrogates(f"the kernel sends these packets to {routed.interface}{gateway}")
+def _describe_hop(lookup: RouteLookup) -> str:
+    gateway = f", through the gateway {lookup.gateway}" if lookup.gateway else ""
+    return without_surrogates(f"the kernel sends these packets to {lookup.interface}{gateway}")
 
 
-def _explain(packet: Packet, routed: RouteLookup) -> Problem:
+def _explain(packet: Packet, lookup: RouteLookup) -> Problem:
     with closing(RouteSocket()) as ip:
-        return explain_route(packet, routed, read_facts(ip, [ip_network(packet.destination)]))
+        return explain_route(packet, lookup, read_facts(ip, [ip_network(packet.destination)]))

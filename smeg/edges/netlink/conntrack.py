@@ -13,29 +13,29 @@ from smeg.model.host_setup.kernel_routing import Address
 _NETLINK_NETFILTER = 12
 _IPCTNL_MSG_CT_GET = 1 << 8 | 1
 _NLM_F_ACK = 4
-_ORIGINAL, _REPLY = 1, 2
-_ADDRESSES, _TRANSPORT = 1, 2
-_SOURCE_AND_DESTINATION = {4: (1, 2), 6: (3, 4)}
-_PROTOCOL, _SOURCE_PORT, _DESTINATION_PORT = 1, 2, 3
+_CTA_TUPLE_ORIG, _CTA_TUPLE_REPLY = 1, 2
+_CTA_TUPLE_IP, _CTA_TUPLE_PROTO = 1, 2
+_CTA_IP_SRC_AND_DST = {4: (1, 2), 6: (3, 4)}
+_CTA_PROTO_NUM, _CTA_PROTO_SRC_PORT, _CTA_PROTO_DST_PORT = 1, 2, 3
 
 
 def original_destination(protocol: int, local: tuple[Address, int], client: tuple[Address, int]) -> Address:
     """`local` and `client` are the addresses and ports that the server's socket sees. Raises `OSError`."""
     local, client = _unmapped(*local), _unmapped(*client)
-    source, destination = _SOURCE_AND_DESTINATION[local[0].version]
+    source, destination = _CTA_IP_SRC_AND_DST[local[0].version]
     addresses = [attribute(source, local[0].packed), attribute(destination, client[0].packed)]
     transport = [
-        attribute(_PROTOCOL, bytes([protocol])),
-        attribute(_SOURCE_PORT, local[1].to_bytes(2)),
-        attribute(_DESTINATION_PORT, client[1].to_bytes(2)),
+        attribute(_CTA_PROTO_NUM, bytes([protocol])),
+        attribute(_CTA_PROTO_SRC_PORT, local[1].to_bytes(2)),
+        attribute(_CTA_PROTO_DST_PORT, client[1].to_bytes(2)),
     ]
     header = bytes([family_of(str(local[0])), 0, 0, 0])
-    reply_tuple = nested(_REPLY, [nested(_ADDRESSES, addresses), nested(_TRANSPORT, transport)])
+    reply_tuple = nested(_CTA_TUPLE_REPLY, [nested(_CTA_TUPLE_IP, addresses), nested(_CTA_TUPLE_PROTO, transport)])
     with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
         # The kernel flags this response as multipart, and only the acknowledgement terminates it.
         (response,) = kernel.request(_IPCTNL_MSG_CT_GET, GET | _NLM_F_ACK, header + reply_tuple)
     value = response[HEADER_BYTES + len(header) :]
-    for kind in (_ORIGINAL, _ADDRESSES, destination):
+    for kind in (_CTA_TUPLE_ORIG, _CTA_TUPLE_IP, destination):
         value = dict(attributes(value))[kind]
     return ip_address(bytes(value))
 

@@ -27,8 +27,8 @@ _SIOCGIFFLAGS = 0x8913
 _IFF_RUNNING = 0x40
 """Set while the interface has carrier (netdevice(7))."""
 _LINK_LOCAL_AND_MULTICAST = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
-_DEFAULT = IPv6Network("::/0")
-_DEFAULTS = (_DEFAULT, ALL_IPV4)
+_IPV6_DEFAULT = IPv6Network("::/0")
+_DEFAULT_PREFIXES = (_IPV6_DEFAULT, ALL_IPV4)
 
 
 class Coverage(IntEnum):
@@ -108,19 +108,19 @@ def route_coverage(
             continue
         for network in networks:
             coverage = _coverage(network, prefix, is_own_address=route.kind == "local")
-            now, if_linked = found.get(network, (Coverage.NONE, Coverage.NONE))
+            current, with_all_carriers = found.get(network, (Coverage.NONE, Coverage.NONE))
             if links.get(route.interface, True):
-                now = max(now, coverage)
-            found[network] = now, max(if_linked, coverage)
+                current = max(current, coverage)
+            found[network] = current, max(with_all_carriers, coverage)
     return found
 
 
-def _coverage(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> Coverage:
-    if not network.overlaps(routed) or (routed == _DEFAULT and network.subnet_of(ALL_IPV4)):
+def _coverage(network: IPv6Network, route_prefix: IPv6Network, is_own_address: bool) -> Coverage:
+    if not network.overlaps(route_prefix) or (route_prefix == _IPV6_DEFAULT and network.subnet_of(ALL_IPV4)):
         return Coverage.NONE
-    if is_own_address or (routed in _DEFAULTS) != (network in _DEFAULTS):
+    if is_own_address or (route_prefix in _DEFAULT_PREFIXES) != (network in _DEFAULT_PREFIXES):
         return Coverage.BY_DEFAULT
-    return Coverage.WHOLE if network.subnet_of(routed) else Coverage.PARTLY
+    return Coverage.WHOLE if network.subnet_of(route_prefix) else Coverage.PARTLY
 
 
 def _has_carrier(interface: str) -> bool:

@@ -44,7 +44,7 @@ _NFT_MSG_NEWGEN = 10 << 8 | 15
 """From linux/netfilter/nf_tables.h. Each change of the rules ends with a new generation number."""
 _TYPE_OFFSET = 4
 """The position of the type in a netlink message."""
-_LENGTH_OFFSET = 17
+_PREFIX_LENGTH_OFFSET = 17
 _PROTOCOL_OFFSET = 21
 """The positions of the prefix length and of the protocol in a message about a route."""
 _ROUTE_HEAD_BYTES = 128
@@ -53,7 +53,7 @@ _MAX_ROUTE_CHANGES = 1024
 
 
 class _NetlinkWatch:
-    """A socket that cannot be opened is omitted from `descriptors`, and its changes go unnoticed."""
+    """A set of subscriptions. One that has failed (None) is ignored, so its changes go unnoticed."""
 
     def __init__(self, *sockets: socket.socket | None) -> None:
         self._sockets = [sock for sock in sockets if sock is not None]
@@ -78,7 +78,7 @@ class AddressWatch(_NetlinkWatch):
     """Notices when this host gets or loses an IP address. Needs no privilege."""
 
     def __init__(self) -> None:
-        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _bpf_accepting(_RTM_NEWADDR, _RTM_DELADDR)))
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _bpf_for_types(_RTM_NEWADDR, _RTM_DELADDR)))
 
 
 class HostWatch(_NetlinkWatch):
@@ -86,12 +86,12 @@ class HostWatch(_NetlinkWatch):
     an interface or one of smegmesh's routes was removed; or forwarding, `rp_filter` or nftables changed."""
 
     def __init__(self) -> None:
-        routes = _bpf_accepting(
+        routes = _bpf_for_types(
             _RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_NEWRULE, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True
         )
         super().__init__(
             _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
-            _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_accepting(_NFT_MSG_NEWGEN)),
+            _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_for_types(_NFT_MSG_NEWGEN)),
         )
 
 
@@ -99,7 +99,7 @@ class RouteWatch(_NetlinkWatch):
     """Receives every added and removed route."""
 
     def __init__(self) -> None:
-        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, _bpf_accepting(_RTM_NEWROUTE, _RTM_DELROUTE)))
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, _bpf_for_types(_RTM_NEWROUTE, _RTM_DELROUTE)))
 
     def take_changes(self) -> list[memoryview] | None:
         """The notifications since the last call. None if there were too many, so that some are lost."""
@@ -117,8 +117,7 @@ class RouteWatch(_NetlinkWatch):
 
 
 class Ipv4RouteWatch(_NetlinkWatch):
-    """Notices anything that can change IPv4 routes, including link and address changes, which remove routes
-    silently."""
+    """Notices changes of IPv4 routes, and of links and addresses, which remove routes without a notification."""
 
     def __init__(self) -> None:
         super().__init__(_subscribe(socket.NETLINK_ROUTE, _IPV4_ROUTE_GROUPS, [(RETURN_LENGTH, 0, 0, 1)]))
@@ -149,7 +148,7 @@ def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> so
     return None
 
 
-def _bpf_accepting(*types: int, routes: bool = False) -> list[Instruction]:
+def _bpf_for_types(*types: int, routes: bool = False) -> list[Instruction]:
     """A BPF program that accepts messages of these types. With `routes` it also accepts those about default routes, and
     about the removal of smegmesh's own routes."""
     accept = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF)
@@ -160,11 +159,11 @@ def _bpf_accepting(*types: int, routes: bool = False) -> list[Instruction]:
         (JUMP_IF_EQUAL, 0, 4, _byte_swapped(_RTM_DELROUTE)),
         (LOAD_BYTE, 0, 0, _PROTOCOL_OFFSET),
         (JUMP_IF_EQUAL, 3, 0, PROTOCOL),
-        (LOAD_BYTE, 0, 0, _LENGTH_OFFSET),
+        (LOAD_BYTE, 0, 0, _PREFIX_LENGTH_OFFSET),
         (JUMP_IF_EQUAL, 1, 0, 0),
     ]
     rest = [*(route_checks if routes else []), drop]
-    checks = [(JUMP_IF_EQUAL, len(types) - 1 - at + len(rest), 0, _byte_swapped(kind)) for at, kind in enumerate(types)]
+    checks = [(JUMP_IF_EQUAL, len(types) - 1 - i + len(rest), 0, _byte_swapped(kind)) for i, kind in enumerate(types)]
     return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, *rest, accept]
 
 

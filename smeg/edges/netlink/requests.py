@@ -30,14 +30,14 @@ U32 = struct.Struct("=I")
 Attributes = dict[int, memoryview]
 """Values by the type of their attribute."""
 
-_ATTRIBUTE = struct.Struct("=HH")
+_NLATTR = struct.Struct("=HH")
 """The length and the type of an attribute."""
-_TYPE_BITS = 0x3FFF
-_HEADER = struct.Struct("=IHHII")
-HEADER_BYTES = _HEADER.size
+_NLA_TYPE_MASK = 0x3FFF
+_NLMSGHDR = struct.Struct("=IHHII")
+HEADER_BYTES = _NLMSGHDR.size
 _ERROR_NUMBER = struct.Struct("=i")
 
-_RECEIVE_BUFFER = 1 << 16
+_RECEIVE_BYTES = 1 << 16
 """In bytes. The kernel puts at most 32 KiB into one datagram."""
 _TIMEOUT = 30.0
 """In seconds. Only a safeguard: the kernel responds at once."""
@@ -67,8 +67,7 @@ class Netlink:
         self._socket.close()
 
     def filter_dumps(self) -> None:
-        """Enable strict checking, so that the kernel filters dumps by the request's fields. A no-op before Linux
-        4.20."""
+        """Have the kernel filter dumps by the request's fields (strict checking). A no-op before Linux 4.20."""
         try:
             self._socket.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
         except OSError as error:
@@ -89,8 +88,7 @@ class Netlink:
 
     @classmethod
     def dump_head(cls, protocol: int, kind: int, body: bytes, limit: int) -> list[memoryview]:
-        """The first `limit` messages of a dump. It uses its own socket, because only closing one aborts a dump. Raises
-        `OSError`."""
+        """The first `limit` messages of a dump, on a new socket: only closing aborts a dump. Raises `OSError`."""
         with closing(cls(protocol)) as kernel:
             kernel.filter_dumps()
             kernel._send(kind, DUMP, body)
@@ -98,7 +96,7 @@ class Netlink:
 
     def _send(self, kind: int, flags: int, body: bytes) -> None:
         self._sequence += 1
-        self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, flags, self._sequence, 0) + body)
+        self._socket.send(_NLMSGHDR.pack(_NLMSGHDR.size + len(body), kind, flags, self._sequence, 0) + body)
 
     def _read_response(self, limit: int | None = None) -> tuple[list[memoryview], bool]:
         """The messages of a response, and whether the dump was not interrupted."""
@@ -119,18 +117,18 @@ class Netlink:
     def _receive_messages(self) -> Iterator[tuple[int, int, memoryview]]:
         """Yield (type, flags, bytes) for each message with the sequence number of the last request."""
         while True:
-            data = memoryview(self._socket.recv(_RECEIVE_BUFFER))
+            data = memoryview(self._socket.recv(_RECEIVE_BYTES))
             start = 0
-            while start + _HEADER.size <= len(data):
-                length, kind, flags, sequence, _ = _HEADER.unpack_from(data, start)
+            while start + _NLMSGHDR.size <= len(data):
+                length, kind, flags, sequence, _ = _NLMSGHDR.unpack_from(data, start)
                 if sequence == self._sequence:
                     yield kind, flags, data[start : start + length]
-                start += max((length + 3) & ~3, _HEADER.size)
+                start += max((length + 3) & ~3, _NLMSGHDR.size)
 
 
 def attribute(kind: int, value: bytes) -> bytes:
-    length = _ATTRIBUTE.size + len(value)
-    return _ATTRIBUTE.pack(length, kind) + value + bytes(-length % 4)
+    length = _NLATTR.size + len(value)
+    return _NLATTR.pack(length, kind) + value + bytes(-length % 4)
 
 
 def nested(kind: int, values: Iterable[bytes]) -> bytes:
@@ -140,10 +138,10 @@ def nested(kind: int, values: Iterable[bytes]) -> bytes:
 def attributes(data: memoryview) -> Iterator[tuple[int, memoryview]]:
     """The type and the value of each attribute."""
     start = 0
-    while start + _ATTRIBUTE.size <= len(data):
-        length, kind = _ATTRIBUTE.unpack_from(data, start)
-        yield kind & _TYPE_BITS, data[start + _ATTRIBUTE.size : start + length]
-        start += max((length + 3) & ~3, _ATTRIBUTE.size)
+    while start + _NLATTR.size <= len(data):
+        length, kind = _NLATTR.unpack_from(data, start)
+        yield kind & _NLA_TYPE_MASK, data[start + _NLATTR.size : start + length]
+        start += max((length + 3) & ~3, _NLATTR.size)
 
 
 def text_attribute(kind: int, text: str) -> bytes:

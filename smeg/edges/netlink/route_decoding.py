@@ -27,7 +27,7 @@ RTA_TABLE, RTA_MARK, RTA_IP_PROTO, RTA_DPORT, RTA_NH_ID = 15, 16, 27, 29, 30
 KINDS: dict[int, Literal["unicast", "local", "throw"] | Refusal] = {
     1: "unicast", 2: "local", 4: "local", 6: "blackhole", 7: "unreachable", 8: "prohibit", 9: "throw",
 }  # fmt: skip
-_HOP = struct.Struct("=Hxxi")
+_RTNEXTHOP = struct.Struct("=Hxxi")
 """The length and the interface of one of several next hops."""
 _RTM_GETNEXTHOP = 106
 _NEXTHOP_HEADER = bytes(8)
@@ -52,10 +52,10 @@ class OverlapFilter:
         ranges = self._ranges.get(family)
         if not ranges:
             return False
-        first = next((int.from_bytes(value) for kind, value in _attributes(message) if kind == RTA_DST), 0)
-        last = first + (1 << ((32 if family == socket.AF_INET else 128) - length)) - 1
-        position = bisect_right(ranges, last, key=lambda each: each[0])
-        return position > 0 and ranges[position - 1][1] >= first
+        first_address = next((int.from_bytes(value) for kind, value in _attributes(message) if kind == RTA_DST), 0)
+        last_address = first_address + (1 << ((32 if family == socket.AF_INET else 128) - length)) - 1
+        position = bisect_right(ranges, last_address, key=lambda each: each[0])
+        return position > 0 and ranges[position - 1][1] >= first_address
 
 
 def is_own_route(message: memoryview) -> bool:
@@ -89,19 +89,19 @@ def decode_route(message: memoryview) -> Iterator[ListedRoute]:
     if kind not in KINDS:
         return
     fields = fields_of(message)
-    first = int.from_bytes(fields.get(RTA_DST, b""))
-    prefix = IPv4Network((first, length)) if family == socket.AF_INET else IPv6Network((first, length))
+    first_address = int.from_bytes(fields.get(RTA_DST, b""))
+    prefix = IPv4Network((first_address, length)) if family == socket.AF_INET else IPv6Network((first_address, length))
     table, metric = number_in(fields, RTA_TABLE), number_in(fields, RTA_PRIORITY)
-    for index, gateway in _hops(fields):
+    for index, gateway in _next_hops(fields):
         yield ListedRoute(prefix, interface_at(index), table, KINDS[kind], gateway, metric, protocol == PROTOCOL)
 
 
-def _hops(fields: Attributes) -> Iterator[_Hop]:
-    if rest := fields.get(RTA_MULTIPATH):
-        while rest:
-            length, index = _HOP.unpack_from(rest)
-            yield index, address_in(dict(attributes(rest[_HOP.size : length])), RTA_GATEWAY)
-            rest = rest[max(length, _HOP.size) :]
+def _next_hops(fields: Attributes) -> Iterator[_Hop]:
+    if remaining := fields.get(RTA_MULTIPATH):
+        while remaining:
+            length, index = _RTNEXTHOP.unpack_from(remaining)
+            yield index, address_in(dict(attributes(remaining[_RTNEXTHOP.size : length])), RTA_GATEWAY)
+            remaining = remaining[max(length, _RTNEXTHOP.size) :]
     elif RTA_NH_ID in fields and RTA_OIF not in fields:
         # With `nexthop_compat_mode=0`, a route has only the id of its nexthop object.
         yield from _read_nexthop_object(number_in(fields, RTA_NH_ID))

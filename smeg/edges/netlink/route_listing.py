@@ -19,10 +19,10 @@ from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import INTERFACE_FAILED
 
 MAX_LISTED = 4096
-"""Routes per dump."""
+"""A table with this many routes counts as large."""
 MAX_LOOKUPS = 2048
 MAX_LOOKUPS_OF_NETWORK = 256
-_LOCAL_PROTOCOLS = (2, 3, 4, 9, 16, PROTOCOL)
+_NON_DAEMON_PROTOCOLS = (2, 3, 4, 9, 16, PROTOCOL)
 """kernel, boot, static, ra and dhcp in `ip route`, and smegmesh."""
 
 
@@ -30,17 +30,17 @@ def routes_to(networks: Collection[Network]) -> list[ListedRoute]:
     """The routes of all tables that overlap any of these networks, so also the default routes. Raises `LocalError`."""
     families = sorted({each.version for each in networks})
     try:
-        messages = chain.from_iterable(_messages(family, networks) for family in families)
+        messages = chain.from_iterable(_route_messages(family, networks) for family in families)
         return list(dict.fromkeys(chain.from_iterable(map(decode_route, filter(OverlapFilter(networks), messages)))))
     except OSError as error:
         raise INTERFACE_FAILED.error(f"cannot read the routes of this host: {error.strerror}") from error
 
 
-def _messages(family: int, networks: Collection[Network]) -> Iterator[memoryview]:
-    listed = _dump(family)
-    yield from listed
-    if len(listed) == MAX_LISTED:
-        for protocol in _LOCAL_PROTOCOLS:
+def _route_messages(family: int, networks: Collection[Network]) -> Iterator[memoryview]:
+    dumped = _dump(family)
+    yield from dumped
+    if len(dumped) == MAX_LISTED:
+        for protocol in _NON_DAEMON_PROTOCOLS:
             yield from _dump(family, protocol)
         yield from matching_routes(_sample_packets([each for each in networks if each.version == family]))
 

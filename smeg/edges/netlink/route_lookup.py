@@ -59,12 +59,12 @@ class Egress(Struct, frozen=True):
 
 def egress_for(address: IPv4Address | IPv6Address, mark: int) -> Egress | None:
     """The outgoing interface and gateway; None if the packet would be dropped. Raises `OSError` on a netlink error."""
-    routed = look_up(Packet(address, 0, mark))
-    return Egress(routed.interface, routed.gateway) if routed.interface else None
+    lookup = look_up(Packet(address, 0, mark))
+    return Egress(lookup.interface, lookup.gateway) if lookup.interface else None
 
 
 def look_up(packet: Packet) -> RouteLookup:
-    """Raises `OSError` on a netlink error."""
+    """The route of a packet, or the kind of route that refuses it. Raises `OSError` on a netlink error."""
     with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
         response = _get_route(kernel, packet, _RTM_F_LOOKUP_TABLE)
     if isinstance(response, str):
@@ -88,9 +88,11 @@ def matching_routes(packets: Iterable[Packet]) -> Iterator[memoryview]:
 
 
 def _get_route(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
-    to, source = packet.destination, packet.source
-    body = ROUTE.pack(FAMILIES[to.version], to.max_prefixlen, source.max_prefixlen if source else 0, 0, 0, flags)
-    body += attribute(RTA_DST, to.packed) + attribute(RTA_MARK, U32.pack(packet.mark))
+    destination, source = packet.destination, packet.source
+    body = ROUTE.pack(
+        FAMILIES[destination.version], destination.max_prefixlen, source.max_prefixlen if source else 0, 0, 0, flags
+    )
+    body += attribute(RTA_DST, destination.packed) + attribute(RTA_MARK, U32.pack(packet.mark))
     if source is not None:
         body += attribute(RTA_SRC, source.packed)
     if packet.iif:

@@ -79,7 +79,7 @@ def finalise(folder: Path, processor: str, *, self_contained: bool) -> None:
         version=__version__,
         commit_time=int(run_sources_script("time")),
         source=run_sources_script("hash"),
-        hash=_hash(folder),
+        hash=_hash_contents(folder),
         processor=processor,
         self_contained=self_contained,
         state_format=f"{len(MIGRATIONS)}.{FORMAT}",
@@ -111,7 +111,7 @@ def _write_script(file: Path, text: str) -> None:
     file.chmod(0o755)
 
 
-def _hash(folder: Path) -> str:
+def _hash_contents(folder: Path) -> str:
     """Hash the folder's content without the .pyc files, which are derived and not reproducible."""
     digest = hashlib.sha256(run_sources_script("hash").encode())
     for file in sorted(folder.rglob("*")):

@@ -1,4 +1,4 @@
-"""Lists the software of others in a release's folder, and collects the texts of its licences."""
+"""Lists the third-party software bundled in a release, and collects its licence texts."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from smeg.edges.packaging.tools import Tools
 _LICENCE_FILE = re.compile(r"licen[sc]e|copying|notice", re.IGNORECASE)
 _PUBLIC_DOMAIN = "blessing"
 """SPDX's name for the terms of SQLite, which has no licence."""
-_UNNAMED = "see its text"
+_UNKNOWN_LICENCE = "see its text"
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ def of_python_packages(folder: Path) -> Iterator[Part]:
         names = [name for key in ("License-Expression", "License") for name in package.metadata.get_all(key, [])]
         classifiers = package.metadata.get_all("Classifier", [])
         names += [each.rpartition(" :: ")[2] for each in classifiers if each.startswith("License ::")]
-        licence = next((name for name in names if "\n" not in name), _UNNAMED)
+        licence = next((name for name in names if "\n" not in name), _UNKNOWN_LICENCE)
         files = sorted(file for file in record.rglob("*") if file.is_file())
         texts = [file for file in files if _LICENCE_FILE.search(str(file.relative_to(record)))]
         yield Part(package.name, package.version, "PyPI", licence, texts)
@@ -60,11 +60,11 @@ def of_go_program(tools: Tools, program: str) -> Iterator[Part]:
     listed = tools.go("list", "-deps", "-f", "{{with .Module}}{{.Path}} {{.Version}} {{.Dir}}{{end}}", program)
     for line in sorted(set(listed.splitlines())):
         name, version, folder = line.split(" ", 2)
-        yield Part(name, version, "Go module", _UNNAMED, sorted(Path(folder).glob("LICENSE*")))
+        yield Part(name, version, "Go module", _UNKNOWN_LICENCE, sorted(Path(folder).glob("LICENSE*")))
 
 
 def write(folder: Path, parts: Iterable[Part]) -> None:
-    """Raises `ClickException` if the text of a licence is missing."""
+    """Write the texts and an index into `folder/licences`. Raises `ClickException` if a text is missing."""
     target = folder / "licences"
     target.mkdir()
     lines = ["# Software of others in this folder", "", "| Name | Version | From | Licence |", "|---|---|---|---|"]

@@ -27,7 +27,7 @@ INSTALL_DIR = "usr/lib/smegmesh"
 """Where a .deb or an .rpm installs the folder."""
 _UNITS = Path("smeg/edges/system/units")
 _SCRIPTS = PACKAGING / "scripts"
-_FIELDS = {"maintainer": "The smegmesh authors", "section": "net", "priority": "optional"}
+_COMMON_FIELDS = {"maintainer": "The smegmesh authors", "section": "net", "priority": "optional"}
 _SUGGESTS = ["graphviz", "wireguard-tools"]
 _DESCRIPTION = """WireGuard mesh that needs no server
 Each machine finds the others by itself and reaches them by name. Any of them
@@ -59,7 +59,7 @@ def pack_with_nfpm(tools: Tools, folder: Path, kind: Kind, output: Path, key: Pa
     scripts = {"postinstall": "postinst", "preremove": "prerm", "postremove": "postrm"}
     with _package_tree(folder, kind) as root:
         settings = {
-            **_FIELDS,
+            **_COMMON_FIELDS,
             "name": "smegmesh",
             "version": manifest.full_version,
             "version_schema": "none",
@@ -91,7 +91,7 @@ def _contents(root: Path) -> Iterator[dict[str, str]]:
 
 
 def _pack_own_environment(output: Path) -> Path:
-    """This uses dpkg-deb, so that `make deb` needs nothing but Debian."""
+    """Pack this virtual environment as a .deb. Uses dpkg-deb, so that `make deb` needs only Debian's tools."""
     folder, minor = Path(sys.prefix), sys.version_info.minor
     version, architecture = read_manifest(folder).full_version, run("dpkg", "--print-architecture").strip()
     package = output.resolve() / f"smegmesh_{version}_{architecture}.deb"
@@ -101,7 +101,7 @@ def _pack_own_environment(output: Path) -> Path:
             "package": "smegmesh",
             "version": version,
             "architecture": architecture,
-            **_FIELDS,
+            **_COMMON_FIELDS,
             "installed-size": sum(file.stat().st_size // 1024 + 1 for file in files),
             "depends": f"python3 (>= 3.{minor}), python3 (<< 3.{minor + 1}), passwd",
             "recommends": "nftables, wireguard-go",

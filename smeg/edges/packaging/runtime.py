@@ -15,8 +15,8 @@ from smeg.edges.packaging.running import LOCKS, PACKAGING
 from smeg.edges.packaging.tools import PYTHON, REQUIREMENTS, Architecture, Tools, conda_create
 
 WIREGUARD = "golang.zx2c4.com/wireguard"
-_LIBRARY = f"lib/python{PYTHON}"
-_UNUSED = shutil.ignore_patterns(
+_STDLIB = f"lib/python{PYTHON}"
+_UNUSED_STDLIB = shutil.ignore_patterns(
     "__pycache__", "site-packages", "config-3*", "ensurepip", "venv", "pydoc_data", "test", "_test*", "*_test.*",
     "xx*", "_xx*", "idlelib", "tkinter", "_tkinter*", "turtle*", "curses", "_curses*", "readline.*.so",
 )  # fmt: skip
@@ -24,6 +24,7 @@ _UNUSED = shutil.ignore_patterns(
 
 
 def runtime(tools: Tools, arch: Architecture) -> Path:
+    """The runtime's folder in the cache. It is rebuilt if a lock file or the code that builds it has changed."""
     code = [PACKAGING / f"{name}.py" for name in ("runtime", "licences", "folder", "tools")]
     inputs = [*sorted(LOCKS.iterdir()), *code]
     return tools.cached(f"runtime-{arch.name}", inputs, partial(_build, tools, arch))
@@ -40,13 +41,13 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
         # conda embeds its prefix in the binaries, and OpenSSL loads its configuration and modules from there. So the
         # prefix must be a path that only root can write on any machine.
         conda_create(conda, arch, "--no-deps", "--file", arch.lock, f"--relocate-prefix=/{INSTALL_DIR}")
-        shutil.copytree(conda / _LIBRARY, folder / _LIBRARY, ignore=_UNUSED)
+        shutil.copytree(conda / _STDLIB, folder / _STDLIB, ignore=_UNUSED_STDLIB)
         (folder / "bin").mkdir()
         python = folder / "bin/python3"
         shutil.copy(conda / "bin/python3", python)
         tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheels_for(arch))
         libraries = _copy_libraries(tools, conda, folder)
-        tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_LIBRARY}/lib-dynload/*.so"))
+        tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_STDLIB}/lib-dynload/*.so"))
         wireguard = folder / "bin/wireguard-go"
         tools.go("build", "-trimpath", "-ldflags=-s -w", "-o", wireguard, WIREGUARD, arch=arch)
         parts = [
@@ -55,7 +56,7 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
             *licences.of_go_program(tools, WIREGUARD),
         ]
         licences.write(folder, parts)
-    compile_modules(tools.python, folder, folder / _LIBRARY)
+    compile_modules(tools.python, folder, folder / _STDLIB)
 
 
 def _copy_libraries(tools: Tools, conda: Path, folder: Path) -> list[Path]:

@@ -26,7 +26,7 @@ def check_key(key: Path) -> None:
 
 
 def sign(release: Path, key: Path) -> None:
-    """A flat repository has no subfolders, so any host of static files can serve it."""
+    """Write the apt index, and sign it and the checksums. The repository is flat, so any static host can serve it."""
     (release / "Packages").write_text(run("apt-ftparchive", "packages", ".", cwd=release).replace(": ./", ": "))
     (release / "Release").write_text(run("apt-ftparchive", "release", ".", cwd=release))
     with _gpg_with(key) as gpg:

@@ -22,9 +22,9 @@ _MAPPING_REQUEST = struct.Struct(">BBxxHHI")
 _MAPPING_RESPONSE = struct.Struct(">HHI")
 """After the header: internal port, external port, lifetime in seconds."""
 _RESPONSE_BIT = 0x80
-_UNSUPPORTED = 1, 5
+_UNSUPPORTED_RESULTS = 1, 5
 """Result codes for an unsupported version or opcode."""
-_REFUSALS = {2: "it is not allowed", 3: "it has no connection itself", 4: "it is out of resources"}
+_REFUSAL_REASONS = {2: "it is not allowed", 3: "it has no connection itself", 4: "it is out of resources"}
 
 
 class NatPmp:
@@ -61,16 +61,15 @@ class NatPmp:
         return (response[1], response[2]) if response is not None and response[0] == internal else None
 
     def _request(self, opcode: int, request: bytes, layout: struct.Struct) -> tuple[Any, ...] | None:
-        """Returns the response's fields after the header, or None without a valid response. Raises `RemoteError` if the
-        router refuses."""
+        """The response's fields after the header; None without a valid one. Raises `RemoteError` on a refusal."""
         response = exchange(self._router, lambda _: request)
         if len(response) < _HEADER.size or response[:2] != bytes((0, _RESPONSE_BIT | opcode)):
             return None
         _, _, result, epoch = _HEADER.unpack_from(response)
         self._epoch.observe(epoch, clock())
-        if result in _UNSUPPORTED:
+        if result in _UNSUPPORTED_RESULTS:
             return None
         if result != 0:
-            why = _REFUSALS.get(result, f"its answer has the NAT-PMP result {result}")
-            raise RemoteError("port-refused", f"the router does not open a port: {why}")
+            reason = _REFUSAL_REASONS.get(result, f"its answer has the NAT-PMP result {result}")
+            raise RemoteError("port-refused", f"the router does not open a port: {reason}")
         return layout.unpack_from(response, _HEADER.size) if len(response) >= _HEADER.size + layout.size else None

@@ -20,9 +20,9 @@ _RESPONSE = struct.Struct(">BBxBII12x")
 _MAPPING = struct.Struct(">12sB3xHH16s")
 """Nonce, protocol, internal port, external port, external address."""
 _ANY_IPV4_ADDRESS = IPv6Address("::ffff:0.0.0.0").packed
-_UNSUPPORTED = 1, 4
+_UNSUPPORTED_RESULTS = 1, 4
 """Result codes for an unsupported version or opcode."""
-_REFUSALS = {
+_REFUSAL_REASONS = {
     2: "it is not allowed",
     8: "it is out of resources",
     10: "this host has too many ports already",
@@ -32,8 +32,7 @@ _REFUSALS = {
 
 
 class PortControl:
-    """A `MappingClient` for one router. A mapping can be renewed or deleted only with the 12-byte `nonce` that created
-    it."""
+    """A `MappingClient` for one router. Only the 12-byte `nonce` that created a mapping can renew or delete it."""
 
     def __init__(self, router: str, nonce: bytes) -> None:
         self._router = router
@@ -46,20 +45,20 @@ class PortControl:
         response = exchange(self._router, lambda own: _REQUEST.pack(_VERSION, _MAP_OPCODE, seconds, own) + mapping)
         if len(response) < _RESPONSE.size or response[:2] != bytes((_VERSION, _RESPONSE_BIT | _MAP_OPCODE)):
             return None
-        _, _, result, granted, epoch = _RESPONSE.unpack_from(response)
+        _, _, result, lifetime, epoch = _RESPONSE.unpack_from(response)
         self._epoch.observe(epoch, clock())
-        if result in _UNSUPPORTED:
+        if result in _UNSUPPORTED_RESULTS:
             return None
         if result != 0:
-            why = _REFUSALS.get(result, f"its answer has the PCP result {result}")
-            raise RemoteError("port-refused", f"the router does not open {protocol} port {external}: {why}")
+            reason = _REFUSAL_REASONS.get(result, f"its answer has the PCP result {result}")
+            raise RemoteError("port-refused", f"the router does not open {protocol} port {external}: {reason}")
         if len(response) < _RESPONSE.size + _MAPPING.size:
             return None
         nonce, _, _, assigned_port, address = _MAPPING.unpack_from(response, _RESPONSE.size)
         external_address = IPv6Address(address).ipv4_mapped
         if nonce != self._nonce or external_address is None:
             return None
-        return Lease(Endpoint(str(external_address), assigned_port), granted)
+        return Lease(Endpoint(str(external_address), assigned_port), lifetime)
 
     def close(self, port: InternalPort, external: int) -> bool:
         try:

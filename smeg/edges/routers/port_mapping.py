@@ -51,7 +51,7 @@ class PortMappings:
         `optional` ports may be missing from the result. Each requests the same external port as the `wanted` port with
         its number. While nothing changes, a call costs only one request.
         """
-        self._follow_router()
+        self._reset_if_router_changed()
         if not self._verify_mappings(wanted, optional):
             try:
                 self._map_all(wanted, optional)
@@ -70,7 +70,7 @@ class PortMappings:
             if not self._clients[0].close(port, self._leases.pop(port).endpoint.port):
                 break
 
-    def _follow_router(self) -> None:
+    def _reset_if_router_changed(self) -> None:
         """Start over if the default router, or this host's address in its network, has changed."""
         router = default_router()
         if router is None:
@@ -154,8 +154,8 @@ class PortMappings:
 
     def _request(self, client: MappingClient, port: InternalPort, external: int) -> Lease | None:
         """Create or renew one mapping (see `MappingClient.open`), keeping its external port. Rejects port 0."""
-        known = self._leases.get(port)
-        lease = client.open(port, known.endpoint.port if known is not None else external, self._lifetime)
+        current = self._leases.get(port)
+        lease = client.open(port, current.endpoint.port if current is not None else external, self._lifetime)
         if lease is not None and lease.endpoint.port == 0:
             message = f"the router answers that it forwards port 0 to {port[0]} port {port[1]}, but there is no port 0"
             raise RemoteError("port-refused", message)

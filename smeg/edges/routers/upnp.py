@@ -40,11 +40,11 @@ OPEN_TIMEOUT = 30.0
 SSDP_PORT = 1900
 _SSDP_GROUP = "239.255.255.250"
 _GATEWAY = "urn:schemas-upnp-org:device:InternetGatewayDevice:1"
-_SEARCH = (
+_SSDP_SEARCH = (
     f'M-SEARCH * HTTP/1.1\r\nHOST: {_SSDP_GROUP}:{SSDP_PORT}\r\nMAN: "ssdp:discover"\r\nMX: 1\r\nST: {_GATEWAY}\r\n\r\n'
 )
 _SERVICE_TYPES = "urn:schemas-upnp-org:service:WANIPConnection:", "urn:schemas-upnp-org:service:WANPPPConnection:"
-_REQUEST = (
+_SOAP_ENVELOPE = (
     '<?xml version="1.0"?>\r\n<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"'
     ' s:encodingStyle="http://schemas.xmlsoap.org/soap/encoding/"><s:Body>'
     '<u:{action} xmlns:u="{service}">{arguments}</u:{action}></s:Body></s:Envelope>\r\n'
@@ -83,8 +83,8 @@ class Upnp:
             alternatives = range(port[1], min(port[1] + MAX_PORTS_TRIED, 65536))
             for each in dict.fromkeys((external, *alternatives)):
                 try:
-                    if self._is_free(service, port, each):
-                        return Lease(Endpoint(external_address, each), self._add(service, port, each, seconds))
+                    if self._query_port_usable(service, port, each):
+                        return Lease(Endpoint(external_address, each), self._add_mapping(service, port, each, seconds))
                 except ServiceError as error:
                     problem = str(error)
                     if error.code == _NOT_ALLOWED:
@@ -120,7 +120,7 @@ class Upnp:
                 return service, str(address)
         return None
 
-    def _is_free(self, service: Service, port: InternalPort, external: int) -> bool:
+    def _query_port_usable(self, service: Service, port: InternalPort, external: int) -> bool:
         """Whether an external port is unused or already mapped to `port`. Also sets the lost flag if the router no
         longer has a mapping that this client created."""
         try:
@@ -133,7 +133,7 @@ class Upnp:
         own = own_address(self._router), str(port[1])
         return (entry.get("NewInternalClient"), entry.get("NewInternalPort")) == own
 
-    def _add(self, service: Service, port: InternalPort, external: int, seconds: int) -> int:
+    def _add_mapping(self, service: Service, port: InternalPort, external: int, seconds: int) -> int:
         """Add a mapping. Returns its lifetime in seconds; 0 if it does not expire."""
         mapping: dict[str, object] = {
             **_mapping_key(port[0], external),
@@ -164,9 +164,9 @@ def _mapping_key(protocol: str, external: int) -> dict[str, object]:
 class ServiceError(Exception):
     """The router refuses a request. `code` is an error code of UPnP, or else the HTTP status."""
 
-    def __init__(self, code: str, why: str) -> None:
-        code, why = short_line(code, _MAX_ERROR_CHARACTERS), short_line(why, _MAX_ERROR_CHARACTERS)
-        super().__init__(f"{why or 'no reason given'} (UPnP error {code})")
+    def __init__(self, code: str, reason: str) -> None:
+        code, reason = short_line(code, _MAX_ERROR_CHARACTERS), short_line(reason, _MAX_ERROR_CHARACTERS)
+        super().__init__(f"{reason or 'no reason given'} (UPnP error {code})")
         self.code = code
 
 
@@ -179,10 +179,10 @@ class Service(Struct, frozen=True):
         """Make a SOAP call, and return the response's values by name. Raises `ServiceError`, or `OSError` if there is
         no valid response by the monotonic time `deadline`."""
         argument_xml = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
-        body = _REQUEST.format(action=action, service=self.kind, arguments=argument_xml)
+        body = _SOAP_ENVELOPE.format(action=action, service=self.kind, arguments=argument_xml)
         headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
         status, response = _request(self.router, "POST", self.url, deadline, body, headers)
-        values = {_name(each): (each.text or "").strip() for each in response.iter()}
+        values = {_local_name(each): (each.text or "").strip() for each in response.iter()}
         if status != 200:
             raise ServiceError(values.get("errorCode", str(status)), values.get("errorDescription", ""))
         return values
@@ -192,23 +192,25 @@ def find_services(router: str, deadline: float) -> Iterator[Service]:
     """The router's WAN connection services. There may be several, of which only one is connected."""
     # A malformed URL raises `ValueError`.
     with suppress(OSError, ValueError):
-        for location in _locations(router):
+        for location in _discover_locations(router):
             _, description = _request(router, "GET", location, deadline)
-            base = next((each.text for each in description.iter() if _name(each) == "URLBase" and each.text), location)
+            base = next(
+                (each.text for each in description.iter() if _local_name(each) == "URLBase" and each.text), location
+            )
             for each in description.iter():
-                values = {_name(value): (value.text or "").strip() for value in each}
+                values = {_local_name(value): (value.text or "").strip() for value in each}
                 if values.get("serviceType", "").startswith(_SERVICE_TYPES) and "controlURL" in values:
                     yield Service(router, values["serviceType"], urljoin(base, values["controlURL"]))
 
 
-def _locations(router: str) -> list[str]:
+def _discover_locations(router: str) -> list[str]:
     """Discover the URLs of the router's description by SSDP."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.bind((own_address(router), 0))
         for _ in range(SEARCHES):
             # Many host firewalls allow only responses to unicast, and some routers respond only to multicast.
             for address in (router, _SSDP_GROUP):
-                udp.sendto(_SEARCH.encode(), (address, SSDP_PORT))
+                udp.sendto(_SSDP_SEARCH.encode(), (address, SSDP_PORT))
             deadline = time.monotonic() + SEARCH_TIMEOUT
             with suppress(TimeoutError):
                 for _ in range(_MAX_SSDP_RESPONSES):
@@ -251,6 +253,6 @@ def _request(
         raise ConnectionError(f"the router's answer is malformed: {error}") from error
 
 
-def _name(element: ElementTree.Element) -> str:
+def _local_name(element: ElementTree.Element) -> str:
     """The name of an element without its namespace."""
     return element.tag.rpartition("}")[2]

@@ -16,7 +16,7 @@ from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError
 
 _LOOPBACK = IPv4Address("127.0.0.1")
-_LISTENING = "0A"
+_TCP_LISTEN = "0A"
 """The state of a listening socket in `/proc/net/tcp`."""
 _START_HINT = "run `smeg-cli service install --api`; if you run smeg-api yourself, give its --port and --token-file"
 
@@ -29,7 +29,7 @@ class ApiClient:
 
     def request(self, method: str, path: str) -> Any:
         """The decoded JSON response for `path`, which is relative to `/api/v2`. Raises `LocalError`."""
-        headers = {"Authorization": f"Bearer {self._token()}"}
+        headers = {"Authorization": f"Bearer {self._read_token()}"}
         connection = HTTPConnection(str(_LOOPBACK), self.port, timeout=self.timeout)
         try:
             connection.request(method, f"/api/v2{path}", headers=headers)
@@ -47,9 +47,8 @@ class ApiClient:
             raise LocalError(*(body["error"].get(field, "") for field in ("code", "message", "hint")))
         return body
 
-    def _token(self) -> str:
-        """Read the API token, but only if the listener is root or the token file's owner. Any user can bind a free
-        port."""
+    def _read_token(self) -> str:
+        """Read the API token, if the listener is root or the token file's owner. Any user can bind a free port."""
         if (listener_uid := _listening_uid(self.port)) is None:
             raise LocalError("api-not-running", f"smeg-api does not listen on {_LOOPBACK}:{self.port}", _START_HINT)
         try:
@@ -71,4 +70,4 @@ def _listening_uid(port: int) -> int | None:
     """The owner of the socket that listens on 127.0.0.1:`port` (the kernel's Documentation, proc_net_tcp)."""
     local = f"{int.from_bytes(_LOOPBACK.packed, sys.byteorder):08X}:{port:04X}"
     rows = (line.split() for line in read_kernel_file("/proc/net/tcp").splitlines()[1:])
-    return next((int(row[7]) for row in rows if row[1] == local and row[3] == _LISTENING), None)
+    return next((int(row[7]) for row in rows if row[1] == local and row[3] == _TCP_LISTEN), None)

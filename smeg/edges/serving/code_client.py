@@ -1,5 +1,4 @@
-"""Fetches the join token for a short invitation code from `code_server.py` on the inviting machine (SPAKE2 over
-TCP)."""
+"""Redeems a short invitation code for a join token, at `code_server.py` on the inviting machine (SPAKE2 over TCP)."""
 
 from __future__ import annotations
 
@@ -29,17 +28,17 @@ def fetch_token(code: Code) -> tuple[str, Endpoint]:
         for endpoint in code.dial_endpoints:
             with suppress(OSError):
                 return _fetch_from(code, endpoint, connect(endpoint, _FIRST_ROUND_TIMEOUT)), endpoint
-    is_in_same_network = code.lan is not None and read_local_networks().is_on_link(code.lan.host)
-    likeliest = code.lan if code.lan is not None and is_in_same_network else code.endpoint
+    is_on_same_lan = code.lan is not None and read_local_networks().is_on_link(code.lan.host)
+    likeliest = code.lan if code.lan is not None and is_on_same_lan else code.endpoint
     return _fetch_from(code, likeliest, _connect_or_explain(likeliest)), likeliest
 
 
 def _connect_or_explain(endpoint: Endpoint) -> socket.socket:
     """Connect, or raise a `LocalError` with troubleshooting hints."""
     host, port = endpoint.host, endpoint.port
-    forward = f"if {host} belongs to a router or a cloud, it has to forward {{}} to that machine"
+    forward_hint = f"if {host} belongs to a router or a cloud, it has to forward them to that machine"
     ports = f"{in_words(inviter_ports(wireguard=port))} (with the default gossipPort)"
-    firewall = f"that machine's firewall has to allow {ports}, and `smeg-cli doctor` there prints the commands"
+    firewall_hint = f"that machine's firewall has to allow {ports}, and `smeg-cli doctor` there prints the commands"
     try:
         return connect(endpoint, _TIMEOUT)
     except ConnectionRefusedError:
@@ -47,21 +46,19 @@ def _connect_or_explain(endpoint: Endpoint) -> socket.socket:
             f"{host} has no valid code now: the code has been used, or is older than ten minutes; or a firewall "
             f"rejects TCP port {port}"
         )
-        hint = f"{_NEW_CODE_HINT}; if a new code fails too, {firewall}"
-        raise LocalError(
-            "code-over", message, hint if is_private(host) else f"{hint}; {forward.format('them')}"
-        ) from None
+        hint = f"{_NEW_CODE_HINT}; if a new code fails too, {firewall_hint}"
+        raise LocalError("code-over", message, hint if is_private(host) else f"{hint}; {forward_hint}") from None
     except TimeoutError as error:
         message = f"{host} does not answer on TCP port {port}"
-        upstream = "this private address works only in its own network" if is_private(host) else forward.format("them")
+        nat_hint = "this private address works only in its own network" if is_private(host) else forward_hint
         hint = (
-            f"check that the machine is on; {firewall}; {upstream}. A token from "
+            f"check that the machine is on; {firewall_hint}; {nat_hint}. A token from "
             f"`smeg-cli invite --output FILE` does not need TCP port {port}"
         )
         raise LocalError("code-unanswered", message, hint) from error
     except OSError as error:
         message = f"cannot connect to {host} on TCP port {port}: {error.strerror or error}"
-        hint = f"check the address after the @ and this host's network; if they are right, {firewall}"
+        hint = f"check the address after the @ and this host's network; if they are right, {firewall_hint}"
         raise LocalError("code-unanswered", message, hint) from error
 
 

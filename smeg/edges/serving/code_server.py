@@ -48,9 +48,9 @@ _EXCHANGE_TIMEOUT = 15.0
 """Seconds that one exchange may take."""
 MAX_SILENT = 256
 """Connections on which nothing has arrived yet."""
-_LEASE = 600
+_LEASE_SECONDS = 600
 """The port mapping's lifetime in seconds. It is short, in case this process is killed."""
-_NOBODY = 65534
+_NOBODY_ID = 65534
 
 
 class _Offer(msgspec.Struct):
@@ -94,7 +94,7 @@ class RouterPort:
 
     def __init__(self, number: int) -> None:
         self._port = "TCP", number
-        self._mappings = PortMappings(os.urandom(12), _LEASE)
+        self._mappings = PortMappings(os.urandom(12), _LEASE_SECONDS)
         self._executor = ThreadPoolExecutor(1, "router-port")
         self._renewal: asyncio.Task[None] | None = None
 
@@ -130,7 +130,7 @@ class CodeServer:
         self._owner = owner
         self._group = group
         self._codes = ActiveCodes(os.urandom, time.time)
-        self._silent = SilentConnections()
+        self._idle_connections = SilentConnections()
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None
         self._startup_deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
@@ -205,11 +205,11 @@ class CodeServer:
         await _close(writer)
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._silent.add(writer)
+        self._idle_connections.add(writer)
         try:
             opening = await reader.readexactly(OPENING_BYTES)
         finally:
-            self._silent.remove(writer)
+            self._idle_connections.remove(writer)
         number, message = read_opening(opening)
         code = self._codes.attempt(number, time.monotonic())
         if code is None:
@@ -220,8 +220,8 @@ class CodeServer:
         if not inviter.check_proof(await reader.readexactly(PROOF_BYTES)):
             writer.write(STATUS_WRONG_WORDS + bytes([code.attempts_left]))
             return
-        box = inviter.encrypt(code.token)
-        writer.write(STATUS_OK + LENGTH.pack(len(box)) + box)
+        ciphertext = inviter.encrypt(code.token)
+        writer.write(STATUS_OK + LENGTH.pack(len(ciphertext)) + ciphertext)
         if inviter.check_receipt(await reader.readexactly(PROOF_BYTES)):
             self._codes.remove(number, code)
 
@@ -257,8 +257,8 @@ def main() -> None:
         # A user namespace may not have this user.
         with suppress(OSError):
             os.setgroups([])
-            os.setresgid(_NOBODY, _NOBODY, _NOBODY)
-            os.setresuid(_NOBODY, _NOBODY, _NOBODY)
+            os.setresgid(_NOBODY_ID, _NOBODY_ID, _NOBODY_ID)
+            os.setresuid(_NOBODY_ID, _NOBODY_ID, _NOBODY_ID)
     print("ready", flush=True)
     # Close the inherited pipes, so that a reader waiting for EOF does not wait for this process.
     null = os.open(os.devnull, os.O_RDWR)

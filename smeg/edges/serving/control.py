@@ -20,12 +20,7 @@ import zmq
 
 from smeg.commands.catalogue import READ_ONLY_COMMANDS
 from smeg.compat.keywords import with_former_keyword
-from smeg.control_protocol import (
-    MAX_REQUEST,
-    Command,
-    decode_request,
-    encode_reply,
-)
+from smeg.control_protocol import MAX_REQUEST, Command, decode_request, encode_reply
 from smeg.edges.serving.callers import caller_of_message
 from smeg.edges.serving.control_client import call as call  # The documented Python API imports it from here.
 from smeg.edges.serving.control_client import socket_address
@@ -88,21 +83,19 @@ class ControlServer:
 
     @property
     def descriptor(self) -> int:
-        """Edge-triggered, and `reply` may consume the edge. So after a `reply`, call `receive` until it returns
-        None."""
+        """Edge-triggered, and `reply` may consume the edge. After a `reply`, call `receive` until it returns None."""
         return int(self.socket.getsockopt(zmq.FD))
 
     def receive(self) -> tuple[bytes, Command] | None:
-        """The next (client routing id, command), or None. Malformed and unauthorised requests get an error reply
-        here."""
+        """The next (client routing id, command), or None. Malformed and unauthorised requests are refused here."""
         while True:
             try:
-                head, *other_frames = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
+                routing_frame, *other_frames = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
             except zmq.Again:
                 return None
-            client, frames = head.bytes, [frame.bytes for frame in other_frames]
+            client, frames = routing_frame.bytes, [frame.bytes for frame in other_frames]
             try:
-                read_only = self._is_read_only(head)
+                read_only = self._is_read_only(routing_frame)
                 match frames:
                     case [b"", data]:
                         command = decode_request(data)
@@ -115,11 +108,11 @@ class ControlServer:
             except RemoteError as error:
                 self.reply(client, error.problem)
 
-    def _is_read_only(self, head: zmq.Frame) -> bool:
+    def _is_read_only(self, routing_frame: zmq.Frame) -> bool:
         """Whether the sender has only read-only access. Raises `RemoteError` if it has no access at all."""
         if self._is_private:
             return False
-        caller = caller_of_message(head)
+        caller = caller_of_message(routing_frame)
         if caller is None:
             raise RemoteError("no-permission", "libzmq does not say which user has sent this request")
         # Without a viewers group, file permissions admit only callers with full access.

@@ -14,12 +14,7 @@ from typing import Any, cast
 import zmq
 
 from smeg.commands.declaration import Call, R
-from smeg.control_protocol import (
-    MAX_REPLY,
-    Command,
-    decode_reply,
-    encode_request,
-)
+from smeg.control_protocol import MAX_REPLY, Command, decode_reply, encode_request
 from smeg.default_paths import control_socket, default_folders
 from smeg.edges.serving.control_group import SOCKET_MODE
 from smeg.edges.system.down_marker import SOCKET, down_error, is_down
@@ -27,7 +22,7 @@ from smeg.errors import LocalError, Problem
 
 MAX_PATH = zmq.IPC_PATH_MAX_LEN
 """In bytes. A longer path does not fit into a socket address."""
-_IF_HUNG = "allow more time with --timeout; if smeg-node still does not answer, run `smeg-cli service restart`"
+_HUNG_DAEMON_HINT = "allow more time with --timeout; if smeg-node still does not answer, run `smeg-cli service restart`"
 _POLL_INTERVAL = 0.5
 """Seconds between liveness checks of the daemon while waiting for a reply."""
 
@@ -67,7 +62,11 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
         while not requester.poll(_poll_timeout_ms(deadline - time.monotonic())):
             if time.monotonic() >= deadline:
                 message = f"smeg-node did not answer {command} within {timeout:g} s, but may still complete it"
-                hint = _IF_HUNG if command == "status" else "see `smeg-cli status`, or allow more time with --timeout"
+                hint = (
+                    _HUNG_DAEMON_HINT
+                    if command == "status"
+                    else "see `smeg-cli status`, or allow more time with --timeout"
+                )
                 raise LocalError("timeout", message, hint)
             _check_still_running(path)
         reply = decode_reply(requester.recv())
@@ -115,9 +114,9 @@ def _check_listening(path: Path) -> None:
     try:
         status = path.stat()
         if not stat.S_ISSOCK(status.st_mode):
-            raise _not_running(path, "is not a socket")
+            raise _not_running_error(path, "is not a socket")
         if os.geteuid() not in (0, status.st_uid) and status.st_uid != 0 and not _is_open_to_own_group(status):
-            raise _no_permission(path)
+            raise _no_permission_error(path)
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
             probe.setblocking(False)
             probe.connect(str(path))
@@ -125,24 +124,24 @@ def _check_listening(path: Path) -> None:
         # The listen backlog is full, so a daemon is there.
         return
     except PermissionError:
-        raise _no_permission(path) from None
+        raise _no_permission_error(path) from None
     except (FileNotFoundError, NotADirectoryError):
-        raise _not_running(path, "does not exist") from None
+        raise _not_running_error(path, "does not exist") from None
     except ConnectionRefusedError:
-        raise _not_running(path, "exists, but no process listens there") from None
+        raise _not_running_error(path, "exists, but no process listens there") from None
     except OSError as error:
         message = f"cannot reach {path}: {error.strerror}"
         raise LocalError("control-failed", message, "check the path") from error
 
 
-def _not_running(path: Path, reason: str) -> LocalError:
+def _not_running_error(path: Path, reason: str) -> LocalError:
     if path == SOCKET and is_down():
         return down_error()
     hint = "start it with `smeg-cli up`, or give the socket of a running one with --socket"
     return LocalError("daemon-not-running", f"smeg-node is not running: {path} {reason}", hint)
 
 
-def _no_permission(path: Path) -> LocalError:
+def _no_permission_error(path: Path) -> LocalError:
     if path == SOCKET and is_down():
         return down_error()
     hint = (

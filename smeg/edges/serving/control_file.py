@@ -63,8 +63,7 @@ def _bind_locally(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tu
 
 
 bound_control_socket = root_helper.here_or_in_helper(_bind_locally, _bind_via_helper)
-"""A context manager that yields a bound, not yet listening socket and its groups. See `ControlServer` for the
-errors."""
+"""A context manager that yields a bound, not yet listening socket and its groups. `ControlServer` lists the errors."""
 
 
 def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:

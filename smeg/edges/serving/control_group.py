@@ -1,5 +1,4 @@
-"""Grants Unix groups access to the control socket: full access for unprivileged services like `smeg-api`, and read-only
-access for `VIEWERS`.
+"""Grants Unix groups access to the control socket: full for services like `smeg-api`, and read-only for `VIEWERS`.
 
 Group members may traverse the socket's folder, but not list it, and may connect. This needs no capability: a file's
 owner may chown(2) it to one of its own groups, and may admit any other group with a POSIX ACL (acl(5)).

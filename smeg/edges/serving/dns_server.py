@@ -86,18 +86,18 @@ def tcp_queries(server: TcpServer, connection: Connection, now: float) -> list[R
     def reply(response: bytes | None) -> None:
         if response is None:
             # Close the connection, or the client would keep waiting.
-            connection.ended = True
+            connection.is_input_closed = True
         server.send(connection, b"" if response is None else len(response).to_bytes(2) + response)
 
     queries, unread = [], connection.unread
     while len(unread) >= 2:
         size = int.from_bytes(unread[:2])
         if size > MAX_QUERY_BYTES:
-            connection.ended = True
+            connection.is_input_closed = True
         if size > MAX_QUERY_BYTES or len(unread) < 2 + size:
             break
         queries.append(ReceivedQuery(bytes(unread[2 : 2 + size]), connection.client, tcp=True, reply=reply))
         del unread[: 2 + size]
-        connection.awaited += 1
-        connection.since = now
+        connection.pending_responses += 1
+        connection.timer_started_at = now
     return queries

@@ -27,7 +27,7 @@ from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_t
 
 MAX_PENDING, MAX_PENDING_OF_CLIENT = 512, 192
 """Limits on queries that await an upstream server: in total, and per client address."""
-_ANY = IPv6Address("::")
+_ALL_ADDRESSES = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 """Bytes of a `struct in6_pktinfo` as ancillary data."""
 
@@ -63,8 +63,8 @@ class ExitDnsListener(TcpServer):
         try:
             bind_to_interface(self._udp, interface)
             self._udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
-            self._udp.bind((str(_ANY), port))
-            super().__init__(_ANY, port, MAX_CONNECTIONS, IDLE_TIMEOUT, interface)
+            self._udp.bind((str(_ALL_ADDRESSES), port))
+            super().__init__(_ALL_ADDRESSES, port, MAX_CONNECTIONS, IDLE_TIMEOUT, interface)
         except OSError:
             self._udp.close()
             raise

@@ -32,7 +32,7 @@ class MetricsServer(TcpServer):
         except OSError as error:
             message = f"cannot serve metrics at {address} port {port}: {error.strerror}"
             raise METRICS_UNUSABLE.error(message) from error
-        self._loopback = address.is_loopback
+        self._is_on_loopback = address.is_loopback
 
     def serve(self, now: float) -> bool:
         """Read and write as much as is possible now. Returns whether a client waits for the page."""
@@ -50,25 +50,25 @@ class MetricsServer(TcpServer):
 
     def _reject_if_invalid(self, connection: Connection) -> None:
         """Queue an error response unless the request is incomplete or a valid request for the page."""
-        head, complete, _ = connection.unread.partition(_END_OF_HEAD)
+        head, end_of_head, _ = connection.unread.partition(_END_OF_HEAD)
         request_line, *headers = head.decode("latin-1").split("\r\n")
         parts = request_line.split(" ")
         if len(connection.unread) > MAX_REQUEST_BYTES:
             _respond(connection, HTTPStatus.BAD_REQUEST, "the request is too long\n")
-        elif not complete:
+        elif not end_of_head:
             return
         elif len(parts) != 3 or not parts[2].startswith("HTTP/1."):
             _respond(connection, HTTPStatus.BAD_REQUEST, "this is not an HTTP/1.1 request\n")
         elif parts[0] not in ("GET", "HEAD"):
             _respond(connection, HTTPStatus.METHOD_NOT_ALLOWED, "only GET\n")
-        elif self._loopback and not _has_loopback_host(headers):
+        elif self._is_on_loopback and not _has_loopback_host(headers):
             _respond(connection, HTTPStatus.FORBIDDEN, "use the name localhost, or the address itself\n")
         elif parts[1].partition("?")[0] != "/metrics":
             _respond(connection, HTTPStatus.NOT_FOUND, "there is only /metrics\n")
 
 
 def _awaits_page(connection: Connection) -> bool:
-    return _END_OF_HEAD in connection.unread and not connection.ended
+    return _END_OF_HEAD in connection.unread and not connection.is_input_closed
 
 
 def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
@@ -80,7 +80,7 @@ def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
     extra = "Allow: GET, HEAD\r\n" if status is HTTPStatus.METHOD_NOT_ALLOWED else ""
     connection.unsent += f"{head}{extra}Connection: close\r\n\r\n".encode()
     connection.unsent += b"" if connection.unread.startswith(b"HEAD ") else content
-    connection.ended = True
+    connection.is_input_closed = True
 
 
 def _has_loopback_host(headers: list[str]) -> bool:

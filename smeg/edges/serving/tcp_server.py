@@ -27,30 +27,29 @@ Address = IPv4Address | IPv6Address
 class Connection(Struct):
     socket: socket.socket
     client: Address
-    since: float
-    """When the connection's timeout started."""
+    timer_started_at: float
     unread: bytearray = field(default_factory=bytearray)
     unsent: bytearray = field(default_factory=bytearray)
-    ended: bool = False
+    is_input_closed: bool = False
     """Whether reading has stopped. The connection closes once all responses are sent."""
-    awaited: int = 0
+    pending_responses: int = 0
     """Requests whose response is still to be passed to `TcpServer.send`."""
 
     @property
     def is_reading(self) -> bool:
-        return not self.ended and len(self.unsent) <= MAX_UNSENT
+        return not self.is_input_closed and len(self.unsent) <= MAX_UNSENT
 
     def abort(self) -> None:
-        self.ended = True
-        self.awaited = 0
+        self.is_input_closed = True
+        self.pending_responses = 0
         self.unsent.clear()
 
 
 class TcpServer:
     """Listens from construction until `close`. Port 0 picks a free one. Raises `OSError`.
 
-    A connection is closed `timeout` seconds after its `since`. Beyond `max_connections`, the one with the oldest
-    `since` is closed. With `interface`, the socket is dual-stack, and bound to that interface.
+    A connection is closed when its timer reaches `timeout` seconds. Beyond `max_connections`, the one with the oldest
+    timer is closed. With `interface`, the socket is dual-stack, and bound to that interface.
     """
 
     def __init__(self, address: Address, port: int, max_connections: int, timeout: float, interface: str = "") -> None:
@@ -85,16 +84,16 @@ class TcpServer:
     def act(self, schedule: Schedule) -> None:
         """Close the connections whose timeout has passed, and accept new ones again after a pause."""
         for connection in self.connections:
-            if schedule.is_due(connection.since + self._timeout):
+            if schedule.is_due(connection.timer_started_at + self._timeout):
                 self._disconnect(connection)
         if schedule.is_due(self._paused_until):
             self._paused_until = None
             self._epoll.register(self._listener, select.EPOLLIN)
 
     def send(self, connection: Connection, response: bytes) -> None:
-        """Send an `awaited` response, unless the connection has closed."""
+        """Send one of the pending responses, unless the connection has closed."""
         if self._connections.get(connection.socket.fileno()) is connection:
-            connection.awaited -= 1
+            connection.pending_responses -= 1
             connection.unsent += response
             self._write(connection)
 
@@ -135,7 +134,7 @@ class TcpServer:
                 continue
             sock.setblocking(False)
             if len(self._connections) >= self._max_connections:
-                self._disconnect(min(self.connections, key=lambda each: each.since))
+                self._disconnect(min(self.connections, key=lambda each: each.timer_started_at))
             self._connections[sock.fileno()] = Connection(sock, source_address(host), now)
             self._epoll.register(sock, select.EPOLLIN)
 
@@ -147,7 +146,7 @@ class TcpServer:
             pass
         except OSError:
             connection.abort()
-        if connection.ended and not connection.unsent and not connection.awaited:
+        if connection.is_input_closed and not connection.unsent and not connection.pending_responses:
             self._disconnect(connection)
             return
         events = (select.EPOLLIN if connection.is_reading else 0) | (select.EPOLLOUT if connection.unsent else 0)
@@ -167,7 +166,7 @@ def _read(connection: Connection) -> bool:
     except OSError:
         connection.abort()
         return False
-    connection.ended = not data
+    connection.is_input_closed = not data
     connection.unread += data
     return bool(data)
 

@@ -29,8 +29,7 @@ class Account:
 
 
 def ssh_accounts() -> list[Account]:
-    """The users whose keys are tried, in this order: the caller of `sudo` if there is one, and this process's user.
-    Raises `LocalError`."""
+    """The users whose keys are tried: any caller of `sudo`, and then this process's user. Raises `LocalError`."""
     own = Account(_user(os.geteuid()), dict(os.environ))
     caller_id = os.environ.get("SUDO_UID", "")
     if os.geteuid() != 0 or not caller_id.isdecimal() or int(caller_id) == 0:

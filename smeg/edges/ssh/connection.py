@@ -37,7 +37,7 @@ _MAX_BANNER_LINE_BYTES = 4096
 _MAX_ERROR_LINES = 12
 MAX_REASON_CHARACTERS = 4000
 """The limit on remote output quoted in an error message."""
-_MARK = "smegmesh-output-begins"
+_OUTPUT_MARK = "smegmesh-output-begins"
 """Printed before each command, because the start-up files of a shell may print something too."""
 _AUTHENTICATED = re.compile(r"^Authenticated to \S+ \(\[(?P<host>[0-9a-f.:]+)\]:(?P<port>\d+)\)", re.MULTILINE)
 _HOST_KEY = re.compile(r"^debug1: Server host (?:key|certificate): \S+ (SHA256:[A-Za-z0-9+/]+)", re.MULTILINE)
@@ -111,7 +111,7 @@ class Connection:
             self._resources = resources.pop_all()
 
     def _start(self, options: Sequence[str]) -> subprocess.Popen[bytes]:
-        script = _in_shell(f"echo {_MARK} $SSH_CONNECTION; exec cat")
+        script = _in_shell(f"echo {_OUTPUT_MARK} $SSH_CONNECTION; exec cat")
         destination = Destination.parse(self.destination).arguments()
         command = ["ssh", *_LOGIN_OPTIONS, "-S", self._socket, *options, *destination, script]
         try:
@@ -127,7 +127,7 @@ class Connection:
         banner = ""
         lines = iter(partial(self._master.stdout.readline, _MAX_BANNER_LINE_BYTES), b"")
         for _, line in zip(range(_MAX_BANNER_LINES), lines, strict=False):
-            before, mark, addresses = line.decode(errors="replace").partition(_MARK)
+            before, mark, addresses = line.decode(errors="replace").partition(_OUTPUT_MARK)
             if mark:
                 self.accepted_at = _endpoint(addresses.split()[2:])
                 log = self._log.read(MAX_OUTPUT_BYTES)
@@ -151,20 +151,19 @@ class Connection:
         return "".join(deque((line for line in self._log if not line.startswith(_INFO_PREFIXES)), _MAX_ERROR_LINES))
 
     def run(self, script: str, stdin: bytes | IO[bytes] = b"", seconds: float = COMMAND_SECONDS) -> Output:
-        """Run one line of POSIX shell on the other machine. Raises `LocalError`: `ssh-lost`, `ssh-failed`, and those of
-        `Pipes`."""
-        with self._session(_marked(script), stdin, seconds) as pipes:
+        """Run one line of POSIX shell remotely. Raises `LocalError`: `ssh-lost`, `ssh-failed`, and those of `Pipes`."""
+        with self._session(_marked_command(script), stdin, seconds) as pipes:
             return self._result(pipes)
 
     def run_streaming(self, script: str, stdin: bytes, seconds: float, on_line: Callable[[str], None]) -> Output:
         """Like `run`. `on_line` gets each line of the output as soon as the line arrives."""
-        with self._session(_marked(script), stdin, seconds) as pipes:
+        with self._session(_marked_command(script), stdin, seconds) as pipes:
             pipes.end_input()
             has_begun = False
             for line in pipes.lines():
                 if has_begun:
                     on_line(line)
-                has_begun = has_begun or line.endswith(_MARK)
+                has_begun = has_begun or line.endswith(_OUTPUT_MARK)
             return self._result(pipes)
 
     def run_paced(self, script: str, file: Path) -> Output:
@@ -173,18 +172,18 @@ class Connection:
         It uses stop-and-wait, one block per round trip, so that the upload does not fill any queue on the path.
         """
         blocks = math.ceil(file.stat().st_size / BLOCK_BYTES)
-        receive = f"echo {_MARK} >&3; dd bs={BLOCK_BYTES} count=1 iflag=fullblock status=none || exit"
+        receive = f"echo {_OUTPUT_MARK} >&3; dd bs={BLOCK_BYTES} count=1 iflag=fullblock status=none || exit"
         paced = f"exec 3>&1; for block in $(seq {blocks}); do {receive}; done | ({script})"
         with file.open("rb") as content, self._session(["--", "host", _in_shell(paced)], b"", UPLOAD_SECONDS) as pipes:
-            requests = (line for line in pipes.lines() if _MARK in line)
+            requests = (line for line in pipes.lines() if _OUTPUT_MARK in line)
             for _ in zip(range(blocks), requests, strict=False):
                 pipes.write(content.read(BLOCK_BYTES))
             status, text, errors = pipes.finish()
-        return self._raise_for_ssh_error(Output(status, text.rpartition(f"{_MARK}\n")[2], errors))
+        return self._raise_for_ssh_error(Output(status, text.rpartition(f"{_OUTPUT_MARK}\n")[2], errors))
 
     def _result(self, pipes: Pipes) -> Output:
         status, text, errors = pipes.finish()
-        return self._raise_for_ssh_error(Output(status, text.partition(f"{_MARK}\n")[2], errors))
+        return self._raise_for_ssh_error(Output(status, text.partition(f"{_OUTPUT_MARK}\n")[2], errors))
 
     def _raise_for_ssh_error(self, output: Output) -> Output:
         if output.status == _SSH_FAILED and _SESSION_REFUSED in output.errors:
@@ -232,7 +231,7 @@ class Connection:
 
 
 def log_in(accounts: Sequence[Account], destination: str, options: Sequence[str] = ()) -> Connection:
-    """Raises `LocalError`."""
+    """Log in with the first account whose keys the server accepts. Raises `LocalError`."""
     return first_accepted(accounts, lambda account: Connection.open(account, destination, options))
 
 
@@ -250,9 +249,9 @@ def first_accepted(accounts: Sequence[Account], connect: Callable[[Account], Con
     raise LocalError(problems[0].code, "\n".join(problem.message for problem in problems), problems[0].hint)
 
 
-def _marked(script: str) -> list[str]:
-    """The arguments of ssh for a script whose output follows `_MARK`."""
-    return ["--", "host", _in_shell(f"echo {_MARK}; {script}")]
+def _marked_command(script: str) -> list[str]:
+    """The arguments of ssh for a script whose output follows `_OUTPUT_MARK`."""
+    return ["--", "host", _in_shell(f"echo {_OUTPUT_MARK}; {script}")]
 
 
 def _in_shell(script: str) -> str:

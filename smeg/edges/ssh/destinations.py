@@ -26,8 +26,7 @@ class Destination(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Destination:
-        """Refuses anything that ssh would take for an option, or that a `ProxyCommand` would pass to a shell. Raises
-        `LocalError`."""
+        """Raises `LocalError`, also for text that ssh would take for an option, or a `ProxyCommand` for shell code."""
         match = _DESTINATION.fullmatch(text)
         port = int(match["port"]) if match and match["port"] else None
         if match is None or (port is not None and not 1 <= port <= MAX_PORT):

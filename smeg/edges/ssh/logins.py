@@ -42,10 +42,10 @@ from smeg.errors import LocalError
 _FIRST_LINE = re.compile(r"# (?P<destination>\S+) port (?P<port>[0-9]{1,5})\s")
 _SETTING = re.compile(rf"^# (user|{'|'.join(IDENTITY_KEYWORDS)}) (.+)$", re.MULTILINE)
 _HOST_KEY = re.compile(r"^[^#\s]+ ((?:ssh|ecdsa)-[a-z0-9-]+ [A-Za-z0-9+/=]+)", re.MULTILINE)
-_READ = '[ ! -e "$1" ] || cat "$1"'
-_WRITE = 'umask 077; mkdir -p "${1%/*}"; cat >"$1.new"; mv "$1.new" "$1"'
+_READ_SCRIPT = '[ ! -e "$1" ] || cat "$1"'
+_WRITE_SCRIPT = 'umask 077; mkdir -p "${1%/*}"; cat >"$1.new"; mv "$1.new" "$1"'
 _CONNECT_SECONDS = 15
-_THROUGH_MESH = (
+_MESH_OPTIONS = (
     "-oProxyCommand=none", "-oAddressFamily=inet6", "-oCheckHostIP=no", f"-oConnectTimeout={_CONNECT_SECONDS}",
 )  # fmt: skip
 
@@ -75,18 +75,18 @@ def remember_login(login: Login, node: str, address: IPv6Address) -> None:
     replaced, and the mesh address must present the host key that ssh has verified. Raises `LocalError`.
     """
     for account in ssh_accounts():
-        saved = _FIRST_LINE.match(_run_on_file(account, node, _READ))
+        saved = _FIRST_LINE.match(_run_on_file(account, node, _READ_SCRIPT))
         if saved and _host_and_port(saved["destination"]) != _host_and_port(login.destination):
-            message = f"{_path(account, node)} has the login {saved['destination']} for this member"
+            message = f"{_login_file(account, node)} has the login {saved['destination']} for this member"
             raise LocalError("other-login", message, "if that is this machine, delete the file and run `add` again")
     settings = login_settings(login.account, Destination.parse(login.destination), login.options)
-    values, old_text = dict(settings), _run_on_file(login.account, node, _READ)
+    values, old_text = dict(settings), _run_on_file(login.account, node, _READ_SCRIPT)
     port, key = _find_sshd(login, address, int(values["port"]), old_text)
     comments = [f"{login.destination} port {port}", f"user {values['user']}"]
     comments += [f"{keyword} {value}" for keyword, value in chosen_keys(login.account, settings)]
     text = "".join(f"# {comment}\n" for comment in comments) + f"{node} {key}\n"
     if text != old_text:
-        _run_on_file(login.account, node, _WRITE, text)
+        _run_on_file(login.account, node, _WRITE_SCRIPT, text)
 
 
 def _host_and_port(text: str) -> tuple[str, int]:
@@ -142,9 +142,9 @@ def log_in_to_member(
         given = [Setting("user", user), *given]
 
     def connect(account: Account, destination: str, settings: Sequence[Setting], has_saved_key: bool) -> Connection:
-        options = [*_THROUGH_MESH, f"-oHostName={address}", *as_options(settings)]
+        options = [*_MESH_OPTIONS, f"-oHostName={address}", *as_options(settings)]
         if has_saved_key:
-            options += as_options([Setting("userknownhostsfile", _path(account, node).replace("%", "%%"))])
+            options += as_options([Setting("userknownhostsfile", _login_file(account, node).replace("%", "%%"))])
             options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
         # Release 1.4 let ssh store host keys under the address. An alias would hide a change of such a key.
         if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):
@@ -157,12 +157,12 @@ def log_in_to_member(
         return connect(account, str(address), [*given, *settings], has_saved_key=False)
 
     for account in accounts:
-        text = _run_on_file(account, node, _READ)
+        text = _run_on_file(account, node, _READ_SCRIPT)
         if not text:
             continue
         first_line = _FIRST_LINE.match(text)
         if first_line is None:
-            message = f"the first line of {_path(account, node)} is not `# [USER@]HOST port PORT`"
+            message = f"the first line of {_login_file(account, node)} is not `# [USER@]HOST port PORT`"
             raise LocalError("file-failed", message, "delete the file, and give --user")
         rest = text[first_line.end() :]
         saved = [Setting("port", first_line["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
@@ -176,7 +176,7 @@ def _check_user(user: str, address: IPv6Address) -> None:
     Destination.parse(f"{user}@{address}")
 
 
-def _path(account: Account, node: str) -> str:
+def _login_file(account: Account, node: str) -> str:
     if not re.fullmatch(f"[a-z2-7]{{{NODE_ID}}}", node):
         raise LocalError("bad-reply", f"{node!r} is not the id of a node")
     return f"{account.user.pw_dir}/.ssh/smegmesh/{node}"
@@ -184,7 +184,7 @@ def _path(account: Account, node: str) -> str:
 
 def _run_on_file(account: Account, node: str, script: str, text: str = "") -> str:
     """Run a script on a member's file, as the file's user."""
-    path = _path(account, node)
+    path = _login_file(account, node)
     command = ["/bin/sh", "-ec", script, "sh", path]
     result = subprocess.run(command, input=text.encode(), capture_output=True, check=False, **account.process_options())
     if result.returncode:

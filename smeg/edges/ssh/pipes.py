@@ -27,7 +27,7 @@ class Pipes:
         self._seconds = seconds
         self._deadline = time.monotonic() + seconds
         self._stdout, self._stderr = process.stdout.fileno(), process.stderr.fileno()
-        self._open = {self._stdout, self._stderr}
+        self._open_pipes = {self._stdout, self._stderr}
         self._output = bytearray()
         self._last_errors = b""
         self._error_bytes = 0
@@ -55,7 +55,7 @@ class Pipes:
             if (end := self._output.find(b"\n", start)) >= 0:
                 yield self._output[start:end].decode(errors="replace")
                 start = end + 1
-            elif self._stdout in self._open:
+            elif self._stdout in self._open_pipes:
                 self._wait()
             else:
                 return
@@ -63,30 +63,30 @@ class Pipes:
     def finish(self) -> tuple[int, str, str]:
         """Wait until the process ends. Returns its exit status, its whole output, and the end of its errors."""
         self.end_input()
-        while self._open:
+        while self._open_pipes:
             self._wait()
         try:
             status = self._process.wait(self._seconds_left())
         except subprocess.TimeoutExpired:
-            raise self._timeout() from None
+            raise self._timeout_error() from None
         return status, self._output.decode(errors="replace"), self._last_errors.decode(errors="replace")
 
     def _wait(self, stdin: int | None = None) -> set[int]:
         """Wait for the pipes, and read what has arrived. Returns the descriptors that were ready."""
         poll = select.poll()
-        for descriptor in self._open:
+        for descriptor in self._open_pipes:
             poll.register(descriptor, select.POLLIN)
         if stdin is not None:
             poll.register(stdin, select.POLLOUT)
         ready = {descriptor for descriptor, _ in poll.poll(1000 * self._seconds_left())}
-        for descriptor in ready & self._open:
+        for descriptor in ready & self._open_pipes:
             self._read(descriptor)
         return ready
 
     def _read(self, descriptor: int) -> None:
         block = os.read(descriptor, BLOCK_BYTES)
         if not block:
-            self._open.remove(descriptor)
+            self._open_pipes.remove(descriptor)
         elif descriptor == self._stdout:
             self._output += block
             _check_size(len(self._output), MAX_OUTPUT_BYTES, "standard output")
@@ -97,10 +97,10 @@ class Pipes:
 
     def _seconds_left(self) -> float:
         if (left := self._deadline - time.monotonic()) <= 0:
-            raise self._timeout()
+            raise self._timeout_error()
         return left
 
-    def _timeout(self) -> LocalError:
+    def _timeout_error(self) -> LocalError:
         return LocalError("ssh-timeout", f"a command on that machine has not ended within {self._seconds:g} s")
 
 

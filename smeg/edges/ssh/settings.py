@@ -13,9 +13,9 @@ from smeg.errors import LocalError
 
 IDENTITY_KEYWORDS = ("identityfile", "certificatefile", "identitiesonly")
 """The keywords of ssh_config(5) that choose the user's keys."""
-_STRICTNESS = "stricthostkeychecking"
-_LOGIN = ("user", "port", "identityagent", _STRICTNESS, *IDENTITY_KEYWORDS)
-_SECONDS = 60.0
+_HOST_KEY_CHECKING = "stricthostkeychecking"
+_LOGIN_KEYWORDS = ("user", "port", "identityagent", _HOST_KEY_CHECKING, *IDENTITY_KEYWORDS)
+_TIMEOUT_SECONDS = 60.0
 
 
 class Setting(NamedTuple):
@@ -58,7 +58,7 @@ def login_settings(account: Account, destination: Destination, options: Sequence
     return [
         Setting(keyword, re.sub("%.", expanded, value) if keyword in IDENTITY_KEYWORDS else value)
         for keyword, value in config
-        if keyword in _LOGIN
+        if keyword in _LOGIN_KEYWORDS
     ]
 
 
@@ -81,15 +81,17 @@ def member_settings(account: Account, names: MeshNames) -> list[Setting]:
 
     global_settings, effective = settings_of(f"{names.node}.invalid"), settings_of(f"{names.node}.{names.zone}")
     if names.name is not None:
-        foreign = set(_differing(settings_of(f"{names.name}.invalid"), global_settings))
-        by_name = [each for each in settings_of(f"{names.name}.{names.zone}") if each not in foreign]
+        pattern_matches = set(_differing(settings_of(f"{names.name}.invalid"), global_settings))
+        by_name = [each for each in settings_of(f"{names.name}.{names.zone}") if each not in pattern_matches]
         effective = by_name + [each for each in effective if each.keyword not in dict(by_name)]
     specific = _differing(effective, global_settings)
     # The host key is stored under the node id, so it is unknown at first. A changed key is never accepted.
     accepts_new = (
-        [Setting(_STRICTNESS, "accept-new")] if dict(specific).get(_STRICTNESS) in ("accept-new", "false") else []
+        [Setting(_HOST_KEY_CHECKING, "accept-new")]
+        if dict(specific).get(_HOST_KEY_CHECKING) in ("accept-new", "false")
+        else []
     )
-    return [each for each in specific if each.keyword != _STRICTNESS] + accepts_new
+    return [each for each in specific if each.keyword != _HOST_KEY_CHECKING] + accepts_new
 
 
 def knows_host_key(account: Account, destination: Destination, options: Sequence[str]) -> bool:
@@ -107,14 +109,14 @@ def run_client(account: Account, command: Sequence[str]) -> subprocess.Completed
     """Run an OpenSSH tool that needs no input. Raises `LocalError`."""
     try:
         return subprocess.run(
-            command, input="", capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=False,
+            command, input="", capture_output=True, text=True, errors="replace", timeout=_TIMEOUT_SECONDS, check=False,
             **account.process_options(),
         )  # fmt: skip
     except OSError as error:
         hint = "on Debian: `apt install openssh-client`"
         raise LocalError("no-ssh", f"cannot run {command[0]}: {error.strerror}", hint) from None
     except subprocess.TimeoutExpired:
-        raise LocalError("ssh-failed", f"{command[0]} has not ended within {_SECONDS:g} s") from None
+        raise LocalError("ssh-failed", f"{command[0]} has not ended within {_TIMEOUT_SECONDS:g} s") from None
 
 
 def _differing(settings: Sequence[Setting], others: Sequence[Setting]) -> list[Setting]:

@@ -32,7 +32,7 @@ class CommandSequence:
         self.error = ""
         self._commands = deque(commands)
         self._environment = environment
-        self._limit = limit
+        self._timeout = limit
         self._deadline = now + limit
         self._program = ""
         self._running: subprocess.Popen[bytes] | None = None
@@ -42,7 +42,7 @@ class CommandSequence:
     def poll(self, now: float) -> bool:
         """Read output, and start the next command if one has ended. Returns whether the whole run is over."""
         while self._running is not None:
-            self._read(self._running)
+            self._read_output(self._running)
             status = self._running.poll()
             if status is None and now < self._deadline:
                 return False
@@ -79,7 +79,7 @@ class CommandSequence:
         assert self._running.stdout is not None
         os.set_blocking(self._running.stdout.fileno(), False)
 
-    def _read(self, process: subprocess.Popen[bytes]) -> bool:
+    def _read_output(self, process: subprocess.Popen[bytes]) -> bool:
         """Read the available output. Returns False at EOF, when no process has the pipe open any more."""
         assert process.stdout is not None
         with suppress(BlockingIOError):
@@ -91,21 +91,21 @@ class CommandSequence:
         return True
 
     def _finish(self, process: subprocess.Popen[bytes], status: int | None) -> None:
-        is_pipe_open = self._read(process)
+        is_pipe_open = self._read_output(process)
         if is_pipe_open and status is not None:
             _drain(process)
         self._running = None
         _kill(process)
         if status is None:
-            self._fail(f"did not end within {self._limit:g} s, and was killed")
+            self._fail(f"did not end within {self._timeout:g} s, and was killed")
         elif status:
             printable = "".join(c if c.isprintable() else " " for c in self._output.decode(errors="replace"))
             output = " ".join(printable.split())
-            how = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
-            self._fail(f"{how}: {output}" if output else how)
+            outcome = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
+            self._fail(f"{outcome}: {output}" if output else outcome)
 
-    def _fail(self, why: str) -> None:
-        self.error = f"{self._program} {why}"
+    def _fail(self, reason: str) -> None:
+        self.error = f"{self._program} {reason}"
 
 
 def _drain(exited: subprocess.Popen[bytes]) -> None:

@@ -42,7 +42,7 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
     if path is None:
         return CommandResult("", f"{command[0]} is not installed")
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             [path, *command[1:]],
             input=stdin.encode(),
             capture_output=True,
@@ -54,11 +54,11 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
         return CommandResult("", f"{command[0]} did not finish within {timeout:g} s")
     except OSError as error:
         return CommandResult("", str(error))
-    if done.returncode < 0:
-        return CommandResult("", f"{command[0]} was ended by a signal: {signal.strsignal(-done.returncode)}")
-    if done.returncode != 0:
-        lines = done.stderr.decode(errors="replace").strip().splitlines()
+    if process.returncode < 0:
+        return CommandResult("", f"{command[0]} was ended by a signal: {signal.strsignal(-process.returncode)}")
+    if process.returncode != 0:
+        lines = process.stderr.decode(errors="replace").strip().splitlines()
         # Some tools print their usage first, others quote the faulty input last. So prefer a line with "error".
         errors = [line for line in lines if "error" in line.lower()] or lines
-        return CommandResult("", errors[0] if errors else f"{command[0]} ended with status {done.returncode}")
-    return CommandResult(done.stdout.decode(errors="replace"), "")
+        return CommandResult("", errors[0] if errors else f"{command[0]} ended with status {process.returncode}")
+    return CommandResult(process.stdout.decode(errors="replace"), "")

@@ -29,9 +29,9 @@ class ConfigText(Struct, frozen=True):
 class ConfigSource:
     """The file that the user named, or else the default file as soon as it exists. Methods raise `LocalError`."""
 
-    def __init__(self, named: Path | None, state_dir: Path | None, environ: Mapping[str, str]) -> None:
+    def __init__(self, explicit_file: Path | None, state_dir: Path | None, environ: Mapping[str, str]) -> None:
         """`state_dir` overrides the value in the file."""
-        self._file = named
+        self._file = explicit_file
         self._state_dir = state_dir
         self._environ = environ
         self._is_for_system = self._is_for_system_daemon()
@@ -55,22 +55,22 @@ class ConfigSource:
                 hint = f"check its contents, and put them into a file of root at {self.default_files[0]}"
                 raise LocalError("config-exposed", message, hint)
             self._file = path
-            found = ConfigText(str(path), decode(path.read_bytes()))
+            config_text = ConfigText(str(path), decode(path.read_bytes()))
         except OSError as error:
             hint = f"name an existing file, or create this one with `smeg-cli config init --output {path}`"
             raise LocalError("config-unreadable", f"cannot read {path}: {error.strerror}", hint) from error
-        if self._parse_file(found).hooks.any:
+        if self._parse_file(config_text).hooks.any:
             check_trusted(path)
-        return found
+        return config_text
 
-    def parse(self, found: ConfigText, default_name: str = "") -> Config:
+    def parse(self, config_text: ConfigText, default_name: str = "") -> Config:
         """Build the configuration. Environment variables override the file, which overrides the defaults."""
-        config = with_variables(self._parse_file(found, default_name), self._environ)
+        config = with_variables(self._parse_file(config_text, default_name), self._environ)
         return replace(config, state_dir=self._state_dir or config.state_dir)
 
-    def _parse_file(self, found: ConfigText, default_name: str = "") -> Config:
+    def _parse_file(self, config_text: ConfigText, default_name: str = "") -> Config:
         base = defaults(socket.gethostname(), self._is_for_system, self._environ)
-        return parse(found.text, found.path, replace(base, name=default_name or base.name))
+        return parse(config_text.text, config_text.path, replace(base, name=default_name or base.name))
 
 
 class _SourceInHelper(ConfigSource):

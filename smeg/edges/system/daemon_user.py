@@ -96,9 +96,9 @@ def drop_privileges(user: User) -> None:
     def prctl(option: int, first: int, second: int = 0) -> int:
         return int(libc.prctl(option, *map(ctypes.c_ulong, (first, second, 0, 0))))
 
-    present = {number for number in range(64) if prctl(_CAPBSET_READ, number) == 1}
-    kept = present & set(CAPABILITIES.values())
-    for number in present - kept:
+    bounding_set = {number for number in range(64) if prctl(_CAPBSET_READ, number) == 1}
+    kept = bounding_set & set(CAPABILITIES.values())
+    for number in bounding_set - kept:
         check(prctl(_CAPBSET_DROP, number))
     check(prctl(_SET_NO_NEW_PRIVS, 1))
     check(prctl(_SET_KEEPCAPS, 1))
@@ -113,7 +113,7 @@ def drop_privileges(user: User) -> None:
 
 
 def as_owner(path: Path, work: Callable[[], T], result: type[T]) -> T:
-    """Do the work as the daemon's user if the path belongs to that user: see `as_user`."""
+    """Call `work`, as the daemon's user if the path belongs to that user: see `as_user`."""
     user = daemon_user()
     return as_user(user, work, result) if user is not None and belongs_to_daemon(path) else work()
 
@@ -132,8 +132,8 @@ def as_user(user: User, work: Callable[[], T], result: type[T]) -> T:
         finally:
             os._exit(0)
     os.close(write_end)
-    with open(read_end, "rb") as answer:
-        packed = answer.read()
+    with open(read_end, "rb") as reader:
+        packed = reader.read()
     os.waitpid(child, 0)
     try:
         problem, value = msgpack.decode(packed, type=tuple[Problem | None, bytes])

@@ -52,18 +52,18 @@ def _problem(hook: Hook, error: str) -> Problem | None:
 
 def _run_in_helper(hooks: Hooks, hook: Hook, interface: str, addresses: tuple[str, ...], now: float) -> HookInHelper:
     mesh, mesh_name, node_name = (hooks.variables[name] for name in NAME_VARIABLES)
-    return HookInHelper(RunHook(hook, mesh, mesh_name, node_name, interface, addresses), _limit(hooks, hook))
+    return HookInHelper(RunHook(hook, mesh, mesh_name, node_name, interface, addresses), _timeout_of(hooks, hook))
 
 
 def run_hook(hooks: Hooks, hook: Hook, interface: str, addresses: tuple[str, ...], now: float) -> HookRun:
     environment = hooks.environment(hook, interface, addresses)
-    return HookRun(hook, hooks.of(hook, interface), environment, _limit(hooks, hook), now)
+    return HookRun(hook, hooks.of(hook, interface), environment, _timeout_of(hooks, hook), now)
 
 
 start_hook = root_helper.here_or_in_helper(run_hook, _run_in_helper)
 
 
-def _limit(hooks: Hooks, hook: Hook) -> float:
+def _timeout_of(hooks: Hooks, hook: Hook) -> float:
     return hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(hooks.limit, DOWN_LIMIT)
 
 
@@ -74,11 +74,11 @@ def check_trusted(path: Path) -> None:
     """
     real = path.resolve()
     for each in (real, *real.parents):
-        found = each.stat()
-        sticky = stat.S_ISDIR(found.st_mode) and found.st_mode & stat.S_ISVTX
-        if found.st_uid not in (0, os.geteuid()):
+        status = each.stat()
+        sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
+        if status.st_uid not in (0, os.geteuid()):
             reason, hint = f"{each} belongs to another user", f"chown root {shlex.quote(str(each))}"
-        elif found.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky:
+        elif status.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky:
             reason, hint = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
         else:
             continue

@@ -25,8 +25,8 @@ _SIOCGIFADDR = 0x8915
 _SIOCGIFNETMASK = 0x891B
 _IFA_F_TEMPORARY = 0x01
 _IFA_F_TENTATIVE = 0x40
-_NET = Path("/sys/class/net")
-_TUNNELS = {"65534", "768", "769", "776", "778", "823"}
+_SYS_CLASS_NET = Path("/sys/class/net")
+_TUNNEL_LINK_TYPES = {"65534", "768", "769", "776", "778", "823"}
 """ARPHRD_* of linux/if_arp.h: no header (WireGuard, tun), IPv4 or IPv6 in IP, and GRE."""
 
 Address = TypeVar("Address", IPv4Address, IPv6Address)
@@ -128,24 +128,24 @@ def is_internal(interface: str) -> bool:
 
 
 def is_container_bridge(interface: str) -> bool:
-    folder = _NET / interface
+    folder = _SYS_CLASS_NET / interface
     return (folder / "bridge").is_dir() and not any(_may_lead_outside(port.name) for port in _entries(folder / "brif"))
 
 
 def is_tun_or_tap(interface: str) -> bool:
-    return (_NET / interface / "tun_flags").exists()
+    return (_SYS_CLASS_NET / interface / "tun_flags").exists()
 
 
 def is_tunnel(interface: str) -> bool:
-    folder = _NET / interface
+    folder = _SYS_CLASS_NET / interface
     return is_tun_or_tap(interface) or (
-        read_kernel_file(folder / "type") in _TUNNELS and not (folder / "device").exists()
+        read_kernel_file(folder / "type") in _TUNNEL_LINK_TYPES and not (folder / "device").exists()
     )
 
 
 def _may_lead_outside(port: str) -> bool:
     """Whether a port of a bridge is a network card, or is built on other interfaces, like a bond or a VLAN."""
-    folder = _NET / port
+    folder = _SYS_CLASS_NET / port
     return any(entry.name in ("device", "bonding") or entry.name.startswith("lower_") for entry in _entries(folder))
 
 

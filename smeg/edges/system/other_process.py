@@ -1,5 +1,4 @@
-"""Signals and waits for a process that is not a child. It is identified by its PID and its start time, because PIDs are
-reused.
+"""Signals and waits for a process that is not a child. PIDs are reused, so its start time is part of its identity.
 
 `os.pidfd_open` would do this as well, but not every build of Python has it.
 """
@@ -31,11 +30,11 @@ class OtherProcess(Struct, frozen=True):
     def is_running(self) -> bool:
         return _start_time_of(self.pid) == self._start_time
 
-    def signal_and_wait(self, how: signal.Signals, seconds: float) -> bool:
+    def signal_and_wait(self, signal_number: signal.Signals, seconds: float) -> bool:
         """Send a signal, and wait up to `seconds` for the process to exit. Returns whether it has exited."""
         if self.is_running:
             with suppress(ProcessLookupError):
-                os.kill(self.pid, how)
+                os.kill(self.pid, signal_number)
         deadline = time.monotonic() + seconds
         while self.is_running:
             if time.monotonic() > deadline:

@@ -26,7 +26,7 @@ MAX_LINE_BYTES = 16 * 1024 * 1024
 ANSWER_SECONDS = 30.0
 """The timeout for a response, in addition to the timeouts of any commands that the helper runs."""
 _POLL_SECONDS = 1.0
-_VARIABLE = "SMEGMESH_HELPER_SOCKET"
+_SOCKET_VARIABLE = "SMEGMESH_HELPER_SOCKET"
 _CLOSE_SECONDS = 3.0
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -55,17 +55,16 @@ def here_or_in_helper(here: Callable[P, T], in_helper: Callable[P, U]) -> Callab
 
 
 def variables_for_exec() -> dict[str, str]:
-    """Keep the connection open across `execve`. The new process image needs these variables for
-    `connect_after_exec`."""
+    """Make the connection survive `execve`, and return the environment variables that `connect_after_exec` needs."""
     if _connection is None:
         return {}
     _connection.set_inheritable(True)
-    return {_VARIABLE: str(_connection.fileno())}
+    return {_SOCKET_VARIABLE: str(_connection.fileno())}
 
 
 def connect_after_exec() -> bool:
     """Adopt the connection from before `execve`. Returns whether there was one."""
-    if descriptor := os.environ.pop(_VARIABLE, ""):
+    if descriptor := os.environ.pop(_SOCKET_VARIABLE, ""):
         os.set_inheritable(int(descriptor), False)
         connect(socket.socket(fileno=int(descriptor)))
     return bool(descriptor)
@@ -107,7 +106,7 @@ class Call:
         self.descriptors: list[int] = []
         """The descriptors that came with the response. The caller has to close them."""
         self._name = type(request).__name__
-        self._limit = ANSWER_SECONDS + work_seconds
+        self._timeout = ANSWER_SECONDS + work_seconds
         self._waited = 0.0
         self._polled_at = inf
         try:
@@ -130,16 +129,15 @@ class Call:
 
     def poll(self, now: float) -> bool:
         """Whether the response has arrived or the call has timed out. `now` is in monotonic seconds."""
-        # Count at most `_POLL_SECONDS` per poll: in a longer gap the whole machine may have been frozen, helper
-        # included.
+        # Count at most `_POLL_SECONDS` per poll: in a longer gap the whole machine may have been frozen.
         self._waited += min(max(0.0, now - self._polled_at), _POLL_SECONDS)
         self._polled_at = now
-        return self._waited >= self._limit or is_readable(self._socket, 0.0)
+        return self._waited >= self._timeout or is_readable(self._socket, 0.0)
 
     def answer(self, result: type[T]) -> T:
         """Wait for the response. Re-raises the helper's `LocalError` or `OSError`; raises `LocalError` on a timeout."""
         while not self.poll(time.monotonic()):
-            is_readable(self._socket, min(_POLL_SECONDS, self._limit - self._waited))
+            is_readable(self._socket, min(_POLL_SECONDS, self._timeout - self._waited))
         if not is_readable(self._socket, 0.0):
             raise self._abort()
         try:
@@ -160,7 +158,7 @@ class Call:
     def _abort(self) -> LocalError:
         """Hang up, so that the helper does not begin this work later."""
         self._socket.close()
-        return HELPER_FAILED.error(f"the root helper has not answered {self._name} in {self._limit:g} s")
+        return HELPER_FAILED.error(f"the root helper has not answered {self._name} in {self._timeout:g} s")
 
     def close(self) -> None:
         """Hang up, and wait until the helper has stopped the work of this call. May be called again."""

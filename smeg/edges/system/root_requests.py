@@ -105,7 +105,7 @@ class ChangeIptables(Request, frozen=True):
 
 
 class PolicyOpening(Struct, frozen=True, forbid_unknown_fields=True):
-    """The fields of an `Opening` that firewalld needs."""
+    """The mesh traffic that firewalld must allow. `smeg/model/host_setup/firewall_openings.py` explains the fields."""
 
     interface: Interface
     family: int

@@ -40,14 +40,14 @@ _SHIPPED_BIN = "/opt/smegmesh/bin/"
 """The path of the executables in the shipped units. `unit_text` replaces it."""
 _RUNTIME_UNITS = Path("/run/systemd/system")
 """The folder for runtime units. It exists if the machine was booted with systemd: sd_booted(3)."""
-_ENABLED = Path("/etc/systemd/system")
+_ENABLED_UNITS = Path("/etc/systemd/system")
 """The folder with links to the units that start at boot."""
-_HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")
+_HIDDEN_FOLDERS = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")
 """The folders that `ProtectHome` and `PrivateTmp` in the units hide."""
-_NOT_EXECUTED = "203"
+_EXIT_EXEC = "203"
 """The exit status of a service whose program could not be executed: systemd.exec(5)."""
 _TIMEOUT = 60.0
-_ERROR = re.compile(r"^error: (.+?)(?:\nhint: ([^\n]+))?\s*\Z", re.DOTALL | re.MULTILINE)
+_ERROR_AND_HINT = re.compile(r"^error: (.+?)(?:\nhint: ([^\n]+))?\s*\Z", re.DOTALL | re.MULTILINE)
 _JOB = re.compile(r"^ *\d+ +(\S+) +\S+ +(running|waiting)", re.MULTILINE)
 _MAX_LOG = 1024 * 1024
 """In bytes. If the log is larger, the next start begins a new one."""
@@ -64,10 +64,10 @@ def program(name: str = NAME) -> Path:
 
 def unit_text(name: str = NAME) -> str:
     """The unit for systemd, with the path of this installation's program."""
-    return re.sub(rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(program(found[1])), _shipped(f"{name}.service"))
+    return re.sub(rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(program(found[1])), _shipped_text(f"{name}.service"))
 
 
-def _shipped(file: str) -> str:
+def _shipped_text(file: str) -> str:
     return (resources.files("smeg.edges.system") / "units" / file).read_text()
 
 
@@ -85,7 +85,7 @@ class Systemd:
     @property
     def at_boot(self) -> bool:
         """Whether the service can be enabled. That needs a writable `/etc`, and a unit outside `/run`."""
-        return can_write(_ENABLED) and not self._unit_file().startswith(str(_RUNTIME_UNITS))
+        return can_write(_ENABLED_UNITS) and not self._unit_file().startswith(str(_RUNTIME_UNITS))
 
     def enable_at_boot(self) -> None:
         """Start the service at every boot from now on, if possible."""
@@ -99,18 +99,18 @@ class Systemd:
 
     def restart(self) -> None:
         self._install_units()
-        if _query("is-enabled", self._unit) == "enabled":
+        if _systemctl_output("is-enabled", self._unit) == "enabled":
             # An earlier version may have had fewer units.
             _systemctl("enable", self._unit)
         self._launch("restart")
 
-    def _launch(self, how: str) -> None:
+    def _launch(self, verb: str) -> None:
         """Run `systemctl start` or `restart`, which waits for readiness. Raises `LocalError` with the cause."""
         try:
-            _systemctl(how, self._unit)
+            _systemctl(verb, self._unit)
         except LocalError:
-            if why := self.ended():
-                raise LocalError(why.code, why.message, why.hint) from None
+            if problem := self.startup_failure():
+                raise LocalError(problem.code, problem.message, problem.hint) from None
             raise
 
     def stop(self) -> None:
@@ -144,11 +144,11 @@ class Systemd:
 
     @property
     def is_running(self) -> bool:
-        return _query("is-active", self._unit) == "active"
+        return _systemctl_output("is-active", self._unit) == "active"
 
     def _unit_file(self) -> str:
         """The path of the unit file that systemd uses; empty if it has none."""
-        return _query("show", "--property=FragmentPath", "--value", self._unit)
+        return _systemctl_output("show", "--property=FragmentPath", "--value", self._unit)
 
     def _install_units(self) -> None:
         # Where /etc is read-only, no user can be added, and the daemon stays root.
@@ -160,23 +160,23 @@ class Systemd:
         if self._unit_file() not in ("", str(folder / self._unit)):
             return
         texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
-        texts |= {folder / path: _shipped(file) for path, file in self._drop_ins.items()}
+        texts |= {folder / path: _shipped_text(file) for path, file in self._drop_ins.items()}
         changed = {path: text for path, text in texts.items() if not path.exists() or path.read_text() != text}
         for path, text in changed.items():
             _write(path, text)
         if changed:
             _systemctl("daemon-reload")
 
-    def ended(self) -> Problem | None:
+    def startup_failure(self) -> Problem | None:
         """Why the service failed to start; None while it may still start."""
         # After a failure, systemd restarts the service again and again.
-        if _query("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
+        if _systemctl_output("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
             return None
-        if _query("show", "--property=ExecMainStatus", "--value", self._unit) == _NOT_EXECUTED and (
+        if _systemctl_output("show", "--property=ExecMainStatus", "--value", self._unit) == _EXIT_EXEC and (
             hidden := hidden_from_service(self._name, [program(self._name), Path(sys.executable)])
         ):
             return hidden
-        invocation = _query("show", "--property=InvocationID", "--value", self._unit)
+        invocation = _systemctl_output("show", "--property=InvocationID", "--value", self._unit)
         # The journal may not have read the service's last lines yet.
         _run(("journalctl", "--sync"))
         output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
@@ -188,8 +188,7 @@ class Systemd:
 
 
 class Background:
-    """Runs smeg-node as a process that outlives the command that started it. `control` is the daemon's socket, `log`
-    the file for its output."""
+    """Runs smeg-node as a detached process. `control` is the daemon's socket, and `log` the file for its output."""
 
     at_boot = False
 
@@ -251,8 +250,8 @@ class Background:
             raise LocalError("stop-failed", message, f"see its state with `ps -l {pid}`, or restart the host")
         return True
 
-    def ended(self) -> Problem | None:
-        """See `Systemd.ended`."""
+    def startup_failure(self) -> Problem | None:
+        """Why the process has exited; None while it runs."""
         if self._process is None or self._process.poll() is None:
             return None
         output = self._file.read_bytes()[self._log_offset :].decode(errors="replace")
@@ -261,18 +260,18 @@ class Background:
 
 def hidden_from_service(name: str, files: Sequence[Path]) -> Problem | None:
     """A problem if a service cannot see one of the files that it needs."""
-    for place in (each for file in files for each in (file, file.resolve())):
-        if any(place.is_relative_to(folder) for folder in _HIDDEN):
-            message = f"{name} did not start: systemd hides home folders and /tmp from it, and so {place}"
+    for path in (each for file in files for each in (file, file.resolve())):
+        if any(path.is_relative_to(folder) for folder in _HIDDEN_FOLDERS):
+            message = f"{name} did not start: systemd hides home folders and /tmp from it, and so {path}"
             hint = "install smegmesh with a Python outside these folders: `sudo make install PYTHON=/usr/bin/python3`"
             return Problem("start-failed", message, hint)
     return None
 
 
-def parse_startup_error(output: str, otherwise: str, log: str) -> Problem:
-    """The error at the end of the daemon's output, or else the message `otherwise`. `log` is a command for the hint."""
-    found = _ERROR.search(output)
-    message, hint = found.groups() if found is not None else (otherwise, None)
+def parse_startup_error(output: str, default_message: str, log: str) -> Problem:
+    """The error at the end of the daemon's output, or else `default_message`. `log` is a command for the hint."""
+    found = _ERROR_AND_HINT.search(output)
+    message, hint = found.groups() if found is not None else (default_message, None)
     return Problem("start-failed", f"{NAME} did not start: {message}", hint or f"see `{log}`")
 
 
@@ -321,13 +320,13 @@ def add_to_group(user: str, group: str) -> bool:
         pwd.getpwnam(user)
     except KeyError:
         raise LocalError("no-such-user", f"this machine has no user {user}", "give the name of a user") from None
-    new = all(each.gr_name != group for each in grp.getgrall())
+    is_new_group = all(each.gr_name != group for each in grp.getgrall())
     create = ["groupadd", "--system", group]
-    for command in (*([create] if new else []), ["usermod", "--append", "--groups", group, user]):
+    for command in (*([create] if is_new_group else []), ["usermod", "--append", "--groups", group, user]):
         if error := run(command, timeout=_TIMEOUT).error:
             hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
             raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
-    return new
+    return is_new_group
 
 
 def _listener_pid(path: Path) -> int | None:
@@ -348,15 +347,15 @@ def _write(path: Path, text: str) -> None:
 
 
 def _systemctl(*argv: str) -> None:
-    done = _run(("systemctl", *argv))
-    if done.returncode:
-        output = " ".join(done.stderr.split()) or f"exit status {done.returncode}"
+    process = _run(("systemctl", *argv))
+    if process.returncode:
+        output = " ".join(process.stderr.split()) or f"exit status {process.returncode}"
         raise LocalError(
             "systemctl-failed", f"systemctl {' '.join(argv)} failed: {output}", "see `journalctl --catalog`"
         )
 
 
-def _query(*argv: str) -> str:
+def _systemctl_output(*argv: str) -> str:
     return _run(("systemctl", *argv)).stdout.strip()
 
 

@@ -49,10 +49,10 @@ def parse_address(host: str) -> IPv4Address | IPv6Address | None:
 def underlay_socket(family: socket.AddressFamily, kind: int) -> socket.socket:
     """A socket whose packets bypass all meshes, because they have the same firewall mark as WireGuard's own. Without
     the privilege to set a mark, it is an ordinary socket."""
-    created = socket.socket(family, kind)
+    sock = socket.socket(family, kind)
     with suppress(PermissionError):
-        created.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
-    return created
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
+    return sock
 
 
 def set_receive_buffer(receiver: socket.socket, size: int) -> None:

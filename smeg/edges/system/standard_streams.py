@@ -77,16 +77,16 @@ class OutputFiles:
         """Switch to the files that now have the old names, and create those that do not exist. If this raises
         `OSError`, the old file stays in use."""
         for descriptor, path in self._paths.items():
-            before = os.fstat(descriptor)
+            old_status = os.fstat(descriptor)
             try:
-                after = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC)
+                new_descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC)
             except FileNotFoundError:
-                after = _create_alike(path, before)
-            os.dup2(after, descriptor)
-            os.close(after)
+                new_descriptor = _create_like(path, old_status)
+            os.dup2(new_descriptor, descriptor)
+            os.close(new_descriptor)
 
 
-def _create_alike(path: str, other: os.stat_result) -> int:
+def _create_like(path: str, other: os.stat_result) -> int:
     """Create a file with the same owner, group and permissions as `other`."""
     descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     with suppress(PermissionError):

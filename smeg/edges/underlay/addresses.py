@@ -45,7 +45,7 @@ _ANY_INTERNET_HOST = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _ANY_PORT = 9
 
-_resolving = BoundedSemaphore(MAX_RESOLVING)
+_lookup_slots = BoundedSemaphore(MAX_RESOLVING)
 
 
 def local_addresses() -> tuple[str, ...]:
@@ -132,14 +132,14 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
         raise LocalError("bad-endpoint", f"{port} is not a UDP port, for {host!r}", "ports go from 1 to 65535")
     with suppress(ValueError):
         return (Endpoint(_canonical(host.removeprefix("[").removesuffix("]")), port),)
-    if not _resolving.acquire(blocking=False):
-        raise _unresolvable(host, f"{MAX_RESOLVING} other names are already being looked up", NoAnswerError)
+    if not _lookup_slots.acquire(blocking=False):
+        raise _unresolvable_error(host, f"{MAX_RESOLVING} other names are already being looked up", NoAnswerError)
     results: SimpleQueue[tuple[str, ...] | LocalError] = SimpleQueue()
     Thread(target=_look_up, args=(host, results), name=f"resolve {host}", daemon=True).start()
     try:
         result = results.get(timeout=timeout)
     except Empty:
-        raise _unresolvable(host, f"no answer within {timeout:g} s", NoAnswerError) from None
+        raise _unresolvable_error(host, f"no answer within {timeout:g} s", NoAnswerError) from None
     if isinstance(result, LocalError):
         raise result
     return tuple(Endpoint(address, port) for address in result)
@@ -241,8 +241,7 @@ def source_address(endpoint: Endpoint, local: str = "") -> IPv4Address | IPv6Add
 
 
 def _canonical(text: str) -> str:
-    """The canonical form of a literal address. An IPv4-mapped IPv6 address becomes an IPv4 address. Raises
-    `ValueError`."""
+    """The canonical form of a literal address, with IPv4-mapped addresses as IPv4. Raises `ValueError`."""
     address = ip_address(text)
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         return str(address.ipv4_mapped)
@@ -252,25 +251,27 @@ def _canonical(text: str) -> str:
 def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> None:
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
-        results.put(tuple(dict.fromkeys(_literals(found))) or _unresolvable(host, "no usable address"))
+        results.put(tuple(dict.fromkeys(_literal_addresses(found))) or _unresolvable_error(host, "no usable address"))
     except socket.gaierror as error:
         # No server has responded, perhaps because queries are routed to an exit node that is down.
         is_timeout = error.errno == socket.EAI_AGAIN
-        failure = _unresolvable(host, error.strerror or "not a host name", NoAnswerError if is_timeout else LocalError)
+        failure = _unresolvable_error(
+            host, error.strerror or "not a host name", NoAnswerError if is_timeout else LocalError
+        )
         direct = _resolve_directly(host, bypass_cache=False) if is_timeout else ()
         results.put(direct or failure)
     except (OSError, UnicodeError) as error:
-        results.put(_unresolvable(host, getattr(error, "strerror", None) or "not a host name"))
+        results.put(_unresolvable_error(host, getattr(error, "strerror", None) or "not a host name"))
     finally:
-        _resolving.release()
+        _lookup_slots.release()
 
 
-def _literals(found: Sequence[tuple[object, ...]]) -> Iterator[str]:
+def _literal_addresses(found: Sequence[tuple[object, ...]]) -> Iterator[str]:
     for *_, address in found:
         if isinstance(address, tuple):
             with suppress(ValueError):
                 yield _canonical(str(address[0]))
 
 
-def _unresolvable(host: str, why: str, kind: type[LocalError] = LocalError) -> LocalError:
-    return kind("unresolvable", f"cannot resolve {host!r}: {why}", "check the name and the DNS")
+def _unresolvable_error(host: str, reason: str, kind: type[LocalError] = LocalError) -> LocalError:
+    return kind("unresolvable", f"cannot resolve {host!r}: {reason}", "check the name and the DNS")

@@ -41,7 +41,7 @@ REPEAT_EVERY = 0.25
 """Seconds between retransmissions of a query. Short, because the tunnel may be just coming up."""
 _PORT = 53
 _MAX_RESPONSE_BYTES = 4096
-_SEE_STATUS = "`smeg-cli status` here and on the exit node may show why"
+_STATUS_HINT = "`smeg-cli status` here and on the exit node may show why"
 _NO_RESOLVER_PROBLEM = Problem(
     "exit-no-resolver",
     "names do not resolve through the exit node, because none of its DNS servers answers",
@@ -68,7 +68,7 @@ class ExitProbe:
     def run(self) -> Problem | None:
         """Blocks. Raises `LocalError` if the exit node does not work, and `OSError` if a route lookup fails. Returns a
         warning if it forwards packets but cannot resolve names."""
-        target, is_from_daemon = self._probe_exit([_through_mesh(address) for address in self._addresses])
+        target, is_from_daemon = self._probe_exit([_mesh_target(address) for address in self._addresses])
         self._check_own_resolvers()
         if not is_from_daemon:
             return None
@@ -78,21 +78,21 @@ class ExitProbe:
 
     def _probe_exit(self, targets: list[_Target]) -> tuple[_Target, bool]:
         """Run step 2. Returns a working target, and whether the exit node's daemon responded. Raises `LocalError`."""
-        silent = []
+        unanswered = []
         for target in targets:
             response = self._query(target, query_for_exit(), ANSWER_TIMEOUT)
-            if response is None or not self._connects(target):
-                silent.append(target)
+            if response is None or not self._gets_tcp_response(target):
+                unanswered.append(target)
             elif (node := answering_exit(response)) is None:
                 return target, False
             elif node not in self._exits:
-                raise LocalError(NO_ANSWER, "another exit node still gets the traffic of this host", _SEE_STATUS)
-        if len(silent) == len(targets):
-            raise LocalError(NO_ANSWER, "nothing answers through the exit node", _SEE_STATUS)
+                raise LocalError(NO_ANSWER, "another exit node still gets the traffic of this host", _STATUS_HINT)
+        if len(unanswered) == len(targets):
+            raise LocalError(NO_ANSWER, "nothing answers through the exit node", _STATUS_HINT)
         # With several exit nodes, the IPv6 query may reach one of release 1.2, which may not respond.
-        if silent and (len(self._exits) == 1 or silent[0].address.version == 4):
-            message = f"IPv{silent[0].address.version} gets no answer through the exit node"
-            raise LocalError(NO_ANSWER, message, _SEE_STATUS)
+        if unanswered and (len(self._exits) == 1 or unanswered[0].address.version == 4):
+            message = f"IPv{unanswered[0].address.version} gets no answer through the exit node"
+            raise LocalError(NO_ANSWER, message, _STATUS_HINT)
         return targets[0], True
 
     def _check_own_resolvers(self) -> None:
@@ -123,7 +123,7 @@ class ExitProbe:
                     return response
         return None
 
-    def _connects(self, target: _Target) -> bool:
+    def _gets_tcp_response(self, target: _Target) -> bool:
         """Whether a TCP SYN gets a response. A reset counts, because the access rules may allow DNS only over UDP."""
         try:
             with _open_socket(target, socket.SOCK_STREAM) as sock:
@@ -134,11 +134,11 @@ class ExitProbe:
         return True
 
 
-def _through_mesh(address: Address) -> _Target:
+def _mesh_target(address: Address) -> _Target:
     """The target for `address`. Raises `LocalError` if its route does not enter a mesh."""
     egress, family = egress_for(address, EXIT_MARK), f"IPv{address.version}"
     if egress is None:
-        raise LocalError(NO_ANSWER, f"this host has no route to the exit node for {family}", _SEE_STATUS)
+        raise LocalError(NO_ANSWER, f"this host has no route to the exit node for {family}", _STATUS_HINT)
     if not egress.in_mesh:
         message = f"the routing rules of this host send {family} to {egress.interface} instead of the exit node"
         raise EXIT_DIVERTED.error(message, "rules", family=address.version)

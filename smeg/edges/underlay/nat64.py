@@ -20,15 +20,15 @@ from smeg.edges.system.sockets import accept_only_icmp6_type
 DISCOVERY_NAME = "ipv4only.arpa"
 DISCOVERY_ADDRESS = "192.0.0.170"
 _DISCOVERY_ADDRESSES = IPv4Address(DISCOVERY_ADDRESS), IPv4Address("192.0.0.171")
-_LENGTHS = 96, 64, 56, 48, 40, 32
+_PREFIX_LENGTHS = 96, 64, 56, 48, 40, 32
 """The possible lengths of a prefix, in the order of their codes in a router advertisement."""
-_WELL_KNOWN = IPv6Network("64:ff9b::/96")
+_WELL_KNOWN_PREFIX = IPv6Network("64:ff9b::/96")
 """The well-known prefix, which must not be used for private IPv4 addresses (RFC 6052, section 3.1)."""
 ADVERTISEMENT_TIMEOUT_SECONDS = 2.0
 _ALL_ROUTERS = "ff02::2"
 _SOLICITATION = 133
 _ADVERTISEMENT = 134
-_OPTIONS_FROM = 16
+_OPTIONS_OFFSET = 16
 """The offset of the options in an advertisement."""
 _PREF64_OPTION = 38
 _MAX_ADVERTISEMENTS = 64
@@ -40,7 +40,7 @@ def prefixes(addresses: Iterable[str]) -> tuple[IPv6Network, ...]:
     for text in addresses:
         with suppress(ValueError):
             address = IPv6Address(text)
-            for length in _LENGTHS:
+            for length in _PREFIX_LENGTHS:
                 prefix = IPv6Network((address, length), strict=False)
                 if any(translated(each, prefix) == address for each in _DISCOVERY_ADDRESSES):
                     found[prefix] = None
@@ -51,8 +51,8 @@ def translated(address: IPv4Address, prefix: IPv6Network) -> IPv6Address:
     """The IPv6 address for an IPv4 address behind a translator (RFC 6052, section 2.2)."""
     octets = bytearray(prefix.network_address.packed)
     # Bits 64 to 71 stay zero.
-    free = (position for position in range(prefix.prefixlen // 8, 16) if position != 8)
-    for position, octet in zip(free, address.packed, strict=False):
+    positions = (position for position in range(prefix.prefixlen // 8, 16) if position != 8)
+    for position, octet in zip(positions, address.packed, strict=False):
         octets[position] = octet
     return IPv6Address(bytes(octets))
 
@@ -62,7 +62,7 @@ def synthesise(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
     if `host` is not an IPv4 address."""
     with suppress(ValueError):
         address = IPv4Address(host)
-        usable = (prefix for prefix in translators if prefix != _WELL_KNOWN or not is_private(host))
+        usable = (prefix for prefix in translators if prefix != _WELL_KNOWN_PREFIX or not is_private(host))
         yield from (str(translated(address, prefix)) for prefix in usable)
 
 
@@ -88,14 +88,14 @@ def advertised_prefixes() -> tuple[IPv6Network, ...]:
 
 def read_prefixes(advertisement: bytes) -> Iterator[IPv6Network]:
     """The NAT64 prefixes in a router advertisement, without expired ones."""
-    options = advertisement[_OPTIONS_FROM:]
+    options = advertisement[_OPTIONS_OFFSET:]
     while len(options) >= 2 and options[1]:
         kind, size = options[0], options[1] * 8
         if kind == _PREF64_OPTION and size == 16 and len(options) >= size:
             # 13 bits for the lifetime, in units of 8 seconds, and 3 bits for the prefix length.
             (field,) = struct.unpack_from(">H", options, 2)
             lifetime, length_code = divmod(field, 8)
-            if lifetime and length_code < len(_LENGTHS):
+            if lifetime and length_code < len(_PREFIX_LENGTHS):
                 address = IPv6Address(options[4:size] + bytes(4))
-                yield IPv6Network((address, _LENGTHS[length_code]), strict=False)
+                yield IPv6Network((address, _PREFIX_LENGTHS[length_code]), strict=False)
         options = options[size:]

@@ -18,13 +18,13 @@ from ipaddress import IPv6Address
 from smeg.edges.system.sockets import accept_only_icmp6_type, is_readable
 from smeg.host.own_pings import ECHO_ID, SELF_TEST_PREFIX
 
-_REQUEST = 128
-_REPLY = 129
+_ECHO_REQUEST = 128
+_ECHO_REPLY = 129
 _HEADER = struct.Struct("!BBHHH")
 """Type, code, checksum, identifier, sequence. The kernel fills in the checksum."""
 _BODY = struct.Struct("!Qd")
 """The number of the request, and when it was sent, in seconds since 1970."""
-_IPV6_HEADER = 40
+_IPV6_HEADER_BYTES = 40
 _IPV6_MTU_DISCOVER = 23
 _IPV6_PMTUDISC_PROBE = 3
 """From linux/in6.h: send packets up to the interface's MTU, and ignore the known path MTU."""
@@ -50,11 +50,10 @@ class Echo:
             self.socket.bind((source, 0))
 
     def send(self) -> bool:
-        """Send the request. Returns False if the kernel has no route to the address, or the socket could not be
-        opened."""
+        """Send the request. Returns False if there is no route to the address, or no socket."""
         with suppress(OSError):
             if self.socket is not None:
-                self.socket.sendto(_HEADER.pack(_REQUEST, 0, 0, 0, 1) + self._data, self._to)
+                self.socket.sendto(_HEADER.pack(_ECHO_REQUEST, 0, 0, 0, 1) + self._data, self._to)
                 return True
         return False
 
@@ -66,7 +65,7 @@ class Echo:
             except OSError:
                 return False
             # A raw socket also receives the replies to other processes.
-            if reply[0] == _REPLY and reply[_HEADER.size :] == self._data:
+            if reply[0] == _ECHO_REPLY and reply[_HEADER.size :] == self._data:
                 return True
         return False
 
@@ -108,10 +107,10 @@ class Pings:
 
     def send(self, to: IPv6Address, number: int, size: int) -> None:
         """`size`: bytes of the whole packet."""
-        body = _BODY.pack(number, time.time()).ljust(size - _IPV6_HEADER - _HEADER.size, b"\0")
+        body = _BODY.pack(number, time.time()).ljust(size - _IPV6_HEADER_BYTES - _HEADER.size, b"\0")
         # An echo request that cannot be sent counts as lost.
         with suppress(OSError):
-            self._ensure_open().sendto(_HEADER.pack(_REQUEST, 0, 0, ECHO_ID, number & 0xFFFF) + body, (str(to), 0))
+            self._ensure_open().sendto(_HEADER.pack(_ECHO_REQUEST, 0, 0, ECHO_ID, number & 0xFFFF) + body, (str(to), 0))
 
     def take_replies(self) -> list[tuple[IPv6Address, int, float]]:
         """Read the waiting replies, as (sender, request number, RTT in seconds)."""
@@ -146,7 +145,7 @@ class Pings:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.encode())
                 sock.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
                 sock.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _IPV6_PMTUDISC_PROBE)
-                accept_only_icmp6_type(sock, _REPLY)
+                accept_only_icmp6_type(sock, _ECHO_REPLY)
             except OSError:
                 sock.close()
                 raise

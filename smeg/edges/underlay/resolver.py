@@ -38,41 +38,42 @@ class Resolver:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._names: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
+        self._name_cache: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
         """The lookup time and the addresses, by host name."""
         self._pending: set[str] = set()
         self._unresponsive: set[str] = set()
         """The names that are being re-resolved because their member does not respond."""
-        self._routes: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
+        self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
         self._notify: Callable[[], None] = lambda: None
-        self._links = LocalNetworks(frozenset(), ())
-        self._links_read_at = -ROUTE_CACHE_TIME
+        self._networks = LocalNetworks(frozenset(), ())
+        self._networks_read_at = -ROUTE_CACHE_TIME
         self._pool: ThreadPoolExecutor | None = None
         self._closed = False
 
     def listen(self, resolved: Callable[[], None]) -> None:
-        """Call `resolved`, from a separate thread, whenever a name has new addresses, or its first lookup found
-        none."""
+        """Call `resolved` from a worker thread when a name has new addresses, or its first lookup has failed."""
         self._notify = resolved
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """All literal endpoints that may lead to another host, the most promising first: those on a link of this host,
         then those to which the kernel has a route."""
-        links = self._own_links(now)
-        known = tuple(each for each in self.endpoints(endpoints, now) if not links.is_own(each.host))
+        networks = self._local_networks(now)
+        known = tuple(each for each in self.endpoints(endpoints, now) if not networks.is_own(each.host))
         if len(known) < 2:
             return known
-        return tuple(sorted(known, key=lambda each: (not links.is_on_link(each.host), not self._has_route(each, now))))
+        return tuple(
+            sorted(known, key=lambda each: (not networks.is_on_link(each.host), not self._has_route(each, now)))
+        )
 
     def is_own(self, host: str, now: float) -> bool:
         """Whether this is an address of this host."""
-        return self._own_links(now).is_own(host)
+        return self._local_networks(now).is_own(host)
 
-    def _own_links(self, now: float) -> LocalNetworks:
-        if now - self._links_read_at >= ROUTE_CACHE_TIME:
-            self._links = read_local_networks()
-            self._links_read_at = now
-        return self._links
+    def _local_networks(self, now: float) -> LocalNetworks:
+        if now - self._networks_read_at >= ROUTE_CACHE_TIME:
+            self._networks = read_local_networks()
+            self._networks_read_at = now
+        return self._networks
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this host with this UDP port."""
@@ -80,26 +81,28 @@ class Resolver:
 
     def network_changed(self) -> None:
         """Forget the routes and links of this host, and look each name up again when it is next needed."""
-        self._routes.clear()
-        self._links_read_at = -ROUTE_CACHE_TIME
+        self._route_cache.clear()
+        self._networks_read_at = -ROUTE_CACHE_TIME
         with self._lock:
-            self._names.update({host: (-CACHE_TIME, addresses) for host, (_, addresses) in self._names.items()})
+            self._name_cache.update(
+                {host: (-CACHE_TIME, addresses) for host, (_, addresses) in self._name_cache.items()}
+            )
 
     def refresh(self, now: float) -> None:
         """Like `network_changed`, but the lookups begin at once."""
         self.network_changed()
         with self._lock:
-            names = list(self._names)
+            names = list(self._name_cache)
         for host in names:
             self._cached_addresses(host, now)
 
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Re-resolve these names early, because their member does not respond and may have moved."""
         with self._lock:
-            for host in {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)} & self._names.keys():
-                resolved_at, addresses = self._names[host]
+            for host in {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)} & self._name_cache.keys():
+                resolved_at, addresses = self._name_cache[host]
                 if now - resolved_at >= MIN_REFRESH_INTERVAL:
-                    self._names[host] = (min(resolved_at, now - CACHE_TIME), addresses)
+                    self._name_cache[host] = (min(resolved_at, now - CACHE_TIME), addresses)
                     self._unresponsive.add(host)
         self.endpoints(endpoints, now)
 
@@ -112,16 +115,15 @@ class Resolver:
                 found.append(endpoint)
             else:
                 found += [Endpoint(address, endpoint.port) for address in self._cached_addresses(endpoint.host, now)]
-        if self._has_route(_ANY_IPV4_HOST, now) or all(
-            ":" in each.host or self._has_route(each, now) for each in found
-        ):
+        if self._has_route(_ANY_IPV4_HOST, now):
             return tuple(found)
-        return self._through_nat64(found, now)
+        is_all_routable = all(":" in each.host or self._has_route(each, now) for each in found)
+        return tuple(found) if is_all_routable else self._through_nat64(found, now)
 
     def _through_nat64(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
         """Replace each unroutable IPv4 endpoint by its NAT64 addresses, if there are any."""
         translators = nat64.prefixes(self._cached_addresses(nat64.DISCOVERY_NAME, now))
-        if nat64.DISCOVERY_NAME not in self._names and not any(self._has_route(each, now) for each in known):
+        if nat64.DISCOVERY_NAME not in self._name_cache and not any(self._has_route(each, now) for each in known):
             # NAT64 discovery is still running. Connecting to these addresses now would only fail.
             return ()
         found: list[Endpoint] = []
@@ -147,7 +149,7 @@ class Resolver:
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
         with self._lock:
-            failed = {host for host, (_, addresses) in self._names.items() if not addresses} - self._pending
+            failed = {host for host, (_, addresses) in self._name_cache.items() if not addresses} - self._pending
         return tuple(endpoint for endpoint in endpoints if endpoint.host in failed)
 
     def close(self) -> None:
@@ -157,7 +159,7 @@ class Resolver:
 
     def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
         with self._lock:
-            resolved_at, addresses = self._names.get(host, (-CACHE_TIME, ()))
+            resolved_at, addresses = self._name_cache.get(host, (-CACHE_TIME, ()))
             stale = now - resolved_at > (CACHE_TIME if addresses else RETRY_AFTER)
             if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
                 self._pending.add(host)
@@ -172,23 +174,23 @@ class Resolver:
         )
         with self._lock:
             self._unresponsive.discard(host)
-            _, previous = self._names.pop(host, (0.0, None))
-            self._names[host] = (time.monotonic(), addresses or previous or ())
+            _, previous = self._name_cache.pop(host, (0.0, None))
+            self._name_cache[host] = (time.monotonic(), addresses or previous or ())
             self._pending.discard(host)
-            while len(self._names) > MAX_CACHED:
-                self._unresponsive.discard(self._names.popitem(last=False)[0])
+            while len(self._name_cache) > MAX_CACHED:
+                self._unresponsive.discard(self._name_cache.popitem(last=False)[0])
         is_first_result = previous is None
         has_new_addresses = bool(addresses) and addresses != previous
         if (is_first_result or has_new_addresses) and not self._closed:
             self._notify()
 
     def _has_route(self, endpoint: Endpoint, now: float) -> bool:
-        checked_at, found = self._routes.get(endpoint, (-ROUTE_CACHE_TIME, False))
+        checked_at, found = self._route_cache.get(endpoint, (-ROUTE_CACHE_TIME, False))
         if now - checked_at >= ROUTE_CACHE_TIME:
             found = reachable(endpoint)
-            self._routes[endpoint] = (now, found)
-            if len(self._routes) > MAX_CACHED:
-                self._routes.popitem(last=False)
+            self._route_cache[endpoint] = (now, found)
+            if len(self._route_cache) > MAX_CACHED:
+                self._route_cache.popitem(last=False)
         return found
 
 

@@ -17,18 +17,18 @@ from smeg.edges.system.sockets import (
 )
 from smeg.host.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX
 
-_HEADER = 40
+_IPV6_HEADER = 40
 """Bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
 _IPV4_HEADER = 20
 """Bytes of an IPv4 header. The source address is at offset 12, the destination address at 16."""
-_MAPPED = IPv6Address("::ffff:0:0").packed[:12]
+_MAPPED_PREFIX = IPv6Address("::ffff:0:0").packed[:12]
 _ETH_P_ALL = 0x0003
-_ECHO_DATA = _HEADER + 8
+_ECHO_DATA = _IPV6_HEADER + 8
 """The offset of the data of an echo request or reply."""
 _FILTER = (
     (LOAD_BYTE, 0, 0, 6),
     (JUMP_IF_EQUAL, 0, 8, socket.IPPROTO_ICMPV6),
-    (LOAD_TWO_BYTES, 0, 0, _HEADER + 4),
+    (LOAD_TWO_BYTES, 0, 0, _IPV6_HEADER + 4),
     (JUMP_IF_EQUAL, 7, 0, ECHO_ID),
     # A load beyond the end of a packet would drop the packet.
     (LOAD_LENGTH, 0, 0, 0),
@@ -37,11 +37,11 @@ _FILTER = (
     (JUMP_IF_EQUAL, 0, 2, int.from_bytes(ROUTINE_TEST_PREFIX[:4], "big")),
     (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA + 4),
     (JUMP_IF_EQUAL, 1, 0, int.from_bytes(ROUTINE_TEST_PREFIX[4:], "big")),
-    (RETURN_LENGTH, 0, 0, _HEADER),
+    (RETURN_LENGTH, 0, 0, _IPV6_HEADER),
     (RETURN_LENGTH, 0, 0, 0),
 )
 """A classic BPF filter that keeps each packet's IP header, but drops the daemons' own test pings and replies."""
-_BUFFER = 32 * 1024
+_BUFFER_BYTES = 32 * 1024
 """The receive buffer in bytes. Packets that do not fit are dropped, which makes the capture a sample."""
 _MAX_PACKETS = 256
 
@@ -64,11 +64,11 @@ class TrafficSample:
         try:
             capture = self._socket = self._socket or self._open()
             for _ in range(_MAX_PACKETS):
-                header = capture.recv(_HEADER)
-                if len(header) == _HEADER and header[0] >> 4 == 6:
+                header = capture.recv(_IPV6_HEADER)
+                if len(header) == _IPV6_HEADER and header[0] >> 4 == 6:
                     found |= {IPv6Address(header[8:24]), IPv6Address(header[24:40])}
                 elif len(header) >= _IPV4_HEADER and header[0] >> 4 == 4:
-                    found |= {IPv6Address(_MAPPED + header[12:16]), IPv6Address(_MAPPED + header[16:20])}
+                    found |= {IPv6Address(_MAPPED_PREFIX + each) for each in (header[12:16], header[16:20])}
         except BlockingIOError:
             pass
         except OSError:
@@ -85,7 +85,7 @@ class TrafficSample:
         sock = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)
         try:
             attach_filter(sock, _FILTER)
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
             sock.bind((self._interface, _ETH_P_ALL))
         except OSError:
             sock.close()

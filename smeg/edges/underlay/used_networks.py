@@ -15,8 +15,8 @@ from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.system.sysctls import read_kernel_file
 
 _TCP_SOCKETS = ("/proc/net/tcp", "/proc/net/tcp6")
-_ESTABLISHED = "01"
-_MAPPED = (bytes(10) + b"\xff\xff", b"")
+_TCP_ESTABLISHED = "01"
+_IPV4_PREFIXES = (bytes(10) + b"\xff\xff", b"")
 """The bytes before an IPv4 address in an IPv6 socket, and in an IPv4 socket."""
 
 
@@ -28,11 +28,10 @@ def used_ipv4() -> set[IPv4Network]:
 
 
 def _remote_addresses(table: str) -> Iterator[IPv4Address]:
-    """The remote IPv4 addresses of established connections in /proc/net/tcp or tcp6, which print 32-bit words in host
-    byte order."""
+    """The remote IPv4 addresses of established connections. /proc/net/tcp has 32-bit words in host byte order."""
     for line in table.splitlines()[1:]:
         _, _, remote, state, *_ = line.split()
         words = (remote[start : start + 8] for start in range(0, remote.index(":"), 8))
         packed = b"".join(int(word, 16).to_bytes(4, sys.byteorder) for word in words)
-        if state == _ESTABLISHED and packed[:-4] in _MAPPED:
+        if state == _TCP_ESTABLISHED and packed[:-4] in _IPV4_PREFIXES:
             yield IPv4Address(packed[-4:])

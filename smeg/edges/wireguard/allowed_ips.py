@@ -53,8 +53,7 @@ class AllowedIps:
         if prefix in self._assigned_ipv4:
             return False
         network = unmapped(prefix)
-        # A default route or a private /32 is not foreign: an earlier daemon may have set it for an exit node or a
-        # member.
+        # An earlier daemon may have set a default route for an exit node, or a private /32 for a member.
         return isinstance(network, IPv4Network) and not (
             network.prefixlen == 0 or (network.prefixlen == 32 and is_private(network))
         )

@@ -15,8 +15,7 @@ from smeg.problems.interfaces import NO_BACKEND
 KINDS = ("auto", "kernel", "userspace", "dry-run")
 
 _TRY_NEXT = ("no-backend", "no-permission", "interface-taken")
-"""After one of these errors, `auto` tries the next backend. Any other error, such as a port in use, would occur there
-too."""
+"""The errors after which `auto` tries the next backend. Others, such as a port in use, would occur there too."""
 
 
 def open_backend(kind: str, program: str, spec: InterfaceSpec) -> Backend:

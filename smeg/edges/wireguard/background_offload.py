@@ -1,5 +1,4 @@
-"""Updates the nftables relay table (`RelayOffload`) on a worker thread, so that userspace relaying never waits for
-`nft`."""
+"""Updates the nftables relay table (`RelayOffload`) on a worker thread, so that relaying never waits for `nft`."""
 
 from __future__ import annotations
 
@@ -18,15 +17,15 @@ class BackgroundOffload:
     def __init__(self, offload: RelayOffload) -> None:
         self._offload = offload
         self._executor = ThreadPoolExecutor(1, "relay rules")
-        self._newest: Future[None] | None = None
+        self._last_update: Future[None] | None = None
         self._result = OffloadResult()
         self._failure: Exception | None = None
 
     def set(self, flows: Collection[Flow]) -> None:
         """Queue an update without blocking. It supersedes any update that has not started yet."""
-        if self._newest is not None:
-            self._newest.cancel()
-        self._newest = self._executor.submit(self._load, flows)
+        if self._last_update is not None:
+            self._last_update.cancel()
+        self._last_update = self._executor.submit(self._load, flows)
 
     @property
     def result(self) -> OffloadResult:

@@ -79,10 +79,11 @@ def ipv6_disabled(name: str) -> LocalError:
 
 
 def check_name(name: str) -> None:
-    """Raises `LocalError` with code `bad-interface-name` if Linux does not accept the name, or if it cannot be a file
-    name."""
-    fits = 0 < len(name.encode()) <= MAX_INTERFACE_NAME and name not in (".", "..")
-    if not fits or any(character in "/:%" or character.isspace() or not character.isprintable() for character in name):
+    """Raises `LocalError` (`bad-interface-name`) unless the name is valid for both an interface and a file."""
+    has_valid_length = 0 < len(name.encode()) <= MAX_INTERFACE_NAME and name not in (".", "..")
+    if not has_valid_length or any(
+        character in "/:%" or character.isspace() or not character.isprintable() for character in name
+    ):
         hint = f"at most {MAX_INTERFACE_NAME} bytes, no space, '/', ':' or '%'"
         raise LocalError("bad-interface-name", f"{name!r} cannot name an interface", hint)
 

@@ -23,9 +23,9 @@ _ETHTOOL_GSSET_INFO = 0x37
 _ETHTOOL_GFEATURES = 0x3A
 _ETH_SS_FEATURES = 4
 _NAME_BYTES = 32
-_BLOCK = struct.Struct("=8xI4x")
+_FEATURE_BLOCK = struct.Struct("=8xI4x")
 """The `active` bitmap in struct ethtool_get_features_block."""
-_REQUEST_BYTES = 40
+_IFREQ_BYTES = 40
 """The size of struct ifreq, at most."""
 
 
@@ -51,8 +51,9 @@ def _active_features(link: str) -> set[str]:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         names = _feature_names(sock)
         blocks = (len(names) + 31) // 32
-        response = _ethtool(sock, link, struct.pack("=II", _ETHTOOL_GFEATURES, blocks) + bytes(blocks * _BLOCK.size))
-    active = [word for (word,) in _BLOCK.iter_unpack(response[8:])]
+        request = struct.pack("=II", _ETHTOOL_GFEATURES, blocks) + bytes(blocks * _FEATURE_BLOCK.size)
+        response = _ethtool(sock, link, request)
+    active = [word for (word,) in _FEATURE_BLOCK.iter_unpack(response[8:])]
     return {name for number, name in enumerate(names) if active[number // 32] >> number % 32 & 1}
 
 
@@ -69,5 +70,5 @@ def _ethtool(sock: socket.socket, link: str, request: bytes) -> bytes:
     """Run an ethtool ioctl. The kernel overwrites the request buffer with its response."""
     buffer = ctypes.create_string_buffer(request, len(request))
     argument = struct.pack("@16sP", os.fsencode(link), ctypes.addressof(buffer))
-    fcntl.ioctl(sock, _SIOCETHTOOL, argument.ljust(_REQUEST_BYTES, b"\0"))
+    fcntl.ioctl(sock, _SIOCETHTOOL, argument.ljust(_IFREQ_BYTES, b"\0"))
     return buffer.raw

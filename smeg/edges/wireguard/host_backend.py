@@ -56,8 +56,7 @@ class OpenInterface(Struct):
 
 
 class HostBackend(ABC):
-    """Implements most of `Backend` and `BackendOnHost` (`smeg/model/tunnels/interface.py`). Subclasses add
-    WireGuard itself."""
+    """Implements `Backend` and `BackendOnHost` (`smeg/model/tunnels/interface.py`), except for WireGuard itself."""
 
     link_kind: str
     """The kind of the interfaces, as `ip -details link` shows it."""

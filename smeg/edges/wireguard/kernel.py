@@ -60,15 +60,15 @@ _GET_DEVICE, _SET_DEVICE = 0, 1
 _NAME, _PRIVATE_KEY, _PUBLIC_KEY, _LISTEN_PORT, _FWMARK, _PEERS = 2, 3, 4, 6, 7, 8
 """Attributes of a device."""
 _PEER_KEY, _PRESHARED_KEY, _FLAGS, _ENDPOINT, _KEEPALIVE = 1, 2, 3, 4, 5
-_LAST_HANDSHAKE, _RECEIVED, _SENT, _ALLOWED_IPS = 6, 7, 8, 9
+_LAST_HANDSHAKE, _RX_BYTES, _TX_BYTES, _ALLOWED_IPS = 6, 7, 8, 9
 """Attributes of a peer."""
-_FAMILY, _ADDRESS, _LENGTH = 1, 2, 3
+_FAMILY, _ADDRESS, _PREFIX_LENGTH = 1, 2, 3
 """Attributes of an allowed IP."""
 
-_REMOVE = 1
-_REPLACE_ALLOWED_IPS = 2
+_WGPEER_F_REMOVE_ME = 1
+_WGPEER_F_REPLACE_ALLOWEDIPS = 2
 
-_TIME = struct.Struct("=qq")
+_TIMESPEC = struct.Struct("=qq")
 _PORT = struct.Struct(">H")
 _EMPTY = memoryview(b"")
 _PeerParts = dict[bytes, list[Attributes]]
@@ -84,11 +84,11 @@ class KernelBackend(HostBackend):
     def __init__(self) -> None:
         super().__init__()
         self._netlink: Netlink | None = None
-        self._family = 0
+        self._family_id = 0
         """WireGuard's family id, or 0 until first use. The family may not exist before the first interface does."""
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
-        _, peers = self._get(self._require_open().spec.name)
+        _, peers = self._get_device(self._require_open().spec.name)
         now = time.time()
         return {key: _decode_stats(parts[0], now) for key, parts in peers.items()}
 
@@ -96,13 +96,13 @@ class KernelBackend(HostBackend):
         return ip.create_link(spec.name, self.link_kind)
 
     def _adopt(self, spec: InterfaceSpec) -> None:
-        device, _ = self._get(spec.name)
+        device, _ = self._get_device(spec.name)
         check_key(spec, _public_key(device))
 
     def _configure(self, listen_port: int, mtu: int) -> None:
         interface = self._require_open()
         spec = interface.spec
-        device, _ = self._get(spec.name)
+        device, _ = self._get_device(spec.name)
         changes = b""
         if _public_key(device) != x25519_public(spec.private_key):
             changes += attribute(_PRIVATE_KEY, spec.private_key.reveal())
@@ -112,7 +112,7 @@ class KernelBackend(HostBackend):
             changes += attribute(_FWMARK, U32.pack(DIRECT_MARK))
         try:
             if changes:
-                self._set("set key, port and mark", changes)
+                self._set_device("set key, port and mark", changes)
             interface.ip.bring_up(spec.name, mtu)
         except LocalError as error:
             if error.problem.code == "port-in-use":
@@ -120,7 +120,7 @@ class KernelBackend(HostBackend):
             raise
 
     def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
-        device, peers = self._get(self._require_open().spec.name)
+        device, peers = self._get_device(self._require_open().spec.name)
         return replace(
             state,
             public_key=_public_key(device),
@@ -131,14 +131,14 @@ class KernelBackend(HostBackend):
 
     def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None:
         for peers in _peer_attributes(operations):
-            self._set("set peers", peers)
+            self._set_device("set peers", peers)
 
     def _close_wireguard(self) -> None:
         if self._netlink is not None:
             self._netlink.close()
-        self._netlink, self._family = None, 0
+        self._netlink, self._family_id = None, 0
 
-    def _get(self, name: str) -> tuple[Attributes, _PeerParts]:
+    def _get_device(self, name: str) -> tuple[Attributes, _PeerParts]:
         """The attributes of the device, and those of its peers."""
         with translate_errors("read the WireGuard state", name):
             messages = self._request(_GET_DEVICE, DUMP, text_attribute(_NAME, name))
@@ -151,18 +151,18 @@ class KernelBackend(HostBackend):
                 peers.setdefault(bytes(part[_PEER_KEY]), []).append(part)
         return device, peers
 
-    def _set(self, action: str, changes: bytes) -> None:
+    def _set_device(self, action: str, changes: bytes) -> None:
         name = self._require_open().spec.name
         with translate_errors(action, name):
             self._request(_SET_DEVICE, CHANGE, text_attribute(_NAME, name) + changes)
 
     def _request(self, command: int, flags: int, body: bytes) -> list[Attributes]:
         self._netlink = self._netlink or Netlink(_NETLINK_GENERIC)
-        if not self._family:
+        if not self._family_id:
             query = text_attribute(_FAMILY_NAME, "wireguard")
             (family,) = _generic_request(self._netlink, _CONTROLLER, _GET_FAMILY, GET, query)
-            self._family = number_in(family, _FAMILY_ID)
-        return _generic_request(self._netlink, self._family, command, flags, body)
+            self._family_id = number_in(family, _FAMILY_ID)
+        return _generic_request(self._netlink, self._family_id, command, flags, body)
 
 
 def _generic_request(netlink: Netlink, family: int, command: int, flags: int, body: bytes) -> list[Attributes]:
@@ -192,11 +192,11 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
     """A peer, split into several parts if it has many prefixes."""
     match operation:
         case RemovePeer(key):
-            yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_REMOVE))))
+            yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_WGPEER_F_REMOVE_ME))))
         case SetPeer(peer, adds):
             header = [
                 attribute(_PEER_KEY, peer.public_key),
-                attribute(_FLAGS, U32.pack(0 if adds else _REPLACE_ALLOWED_IPS)),
+                attribute(_FLAGS, U32.pack(0 if adds else _WGPEER_F_REPLACE_ALLOWEDIPS)),
                 attribute(_KEEPALIVE, U16.pack(peer.keepalive)),
                 attribute(_PRESHARED_KEY, (peer.preshared or NO_KEY).reveal()),
             ]
@@ -205,14 +205,14 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
             for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_PER_PART):
                 prefixes = peer.allowed_ips[start : start + PREFIXES_PER_PART]
                 yield nested(0, (*header, nested(_ALLOWED_IPS, map(_encode_allowed_ip, prefixes))))
-                header = header[:1]
+                header = header[:1]  # Further parts repeat only the public key.
 
 
 def _encode_allowed_ip(prefix: IPv6Network) -> bytes:
     network = unmapped(prefix)
     family = attribute(_FAMILY, U16.pack(AF_INET6 if network is prefix else AF_INET))
     address = attribute(_ADDRESS, network.network_address.packed)
-    return nested(0, (family, address, attribute(_LENGTH, bytes((network.prefixlen,)))))
+    return nested(0, (family, address, attribute(_PREFIX_LENGTH, bytes((network.prefixlen,)))))
 
 
 def _encode_endpoint(endpoint: Endpoint) -> bytes:
@@ -252,7 +252,7 @@ def _decode_peer(key: bytes, parts: list[Attributes]) -> WgPeer:
 
 def _decode_allowed_ip(allowed: memoryview) -> IPv6Network:
     values = dict(attributes(allowed))
-    address, length = bytes(values[_ADDRESS]), values[_LENGTH][0]
+    address, length = bytes(values[_ADDRESS]), values[_PREFIX_LENGTH][0]
     if number_in(values, _FAMILY) == AF_INET6:
         return IPv6Network((address, length))
     return mapped(IPv4Network((address, length)))
@@ -260,7 +260,7 @@ def _decode_allowed_ip(allowed: memoryview) -> IPv6Network:
 
 def _decode_stats(peer: Attributes, now: float) -> PeerStats:
     """`now` is wall-clock seconds, because WireGuard reports the wall-clock time of a handshake."""
-    seconds, nanoseconds = _TIME.unpack(peer.get(_LAST_HANDSHAKE, bytes(_TIME.size)))
+    seconds, nanoseconds = _TIMESPEC.unpack(peer.get(_LAST_HANDSHAKE, bytes(_TIMESPEC.size)))
     handshake_at = seconds + nanoseconds / 1e9
     age = max(now - handshake_at, 0.0) if handshake_at else None
-    return PeerStats(_decode_endpoint(peer.get(_ENDPOINT)), age, number_in(peer, _RECEIVED), number_in(peer, _SENT))
+    return PeerStats(_decode_endpoint(peer.get(_ENDPOINT)), age, number_in(peer, _RX_BYTES), number_in(peer, _TX_BYTES))

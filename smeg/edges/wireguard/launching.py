@@ -32,7 +32,7 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
     environment = {"PATH": os.environ.get("PATH", os.defpath), "LOG_LEVEL": "error", "WG_SUDO": "1"}
     try:
         with ExitStack() as cleanup:
-            descriptors = _descriptors(program, name, cleanup)
+            descriptors = _open_descriptors(program, name, cleanup)
             listen = None
             if "WG_UAPI_FD" in descriptors:
                 # SO_PEERCRED names the caller of listen(2). The child makes that call, so that a later daemon finds it.
@@ -55,13 +55,16 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
 
 
 def _descriptors_from_helper(program: str, name: str, cleanup: ExitStack) -> dict[str, int]:
+    """The descriptors for wireguard-go, by the environment variable that announces each."""
     is_tun_denied = os.path.exists(TUN) and not os.access(TUN, os.R_OK | os.W_OK)
     tun = {"WG_TUN_FD": _create_tun(program, name, cleanup)} if is_tun_denied else {}
     return {**tun, "WG_UAPI_FD": root_helper.ask_for_descriptors(BindWireGuardSocket(name))[0]}
 
 
 # Without a root helper, wireguard-go opens both itself, and no descriptors are passed.
-_descriptors = root_helper.here_or_in_helper(lambda program, name, cleanup: dict[str, int](), _descriptors_from_helper)
+_open_descriptors = root_helper.here_or_in_helper(
+    lambda program, name, cleanup: dict[str, int](), _descriptors_from_helper
+)
 
 
 def _create_tun(program: str, name: str, cleanup: ExitStack) -> int:
@@ -71,8 +74,8 @@ def _create_tun(program: str, name: str, cleanup: ExitStack) -> int:
         raise NO_BACKEND.error(f"root cannot open {TUN}: {error.strerror}", "closed_tun") from error
     cleanup.callback(os.close, tun)
     # Versions with TUN offloads expect a virtio-net header before each packet, older ones packet information.
-    header = _IFF_NO_PI | _IFF_VNET_HDR if (version(program) or (0, 0, 0)) >= FIRST_FAST_VERSION else 0
-    fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | header))
+    header_flags = _IFF_NO_PI | _IFF_VNET_HDR if (version(program) or (0, 0, 0)) >= FIRST_FAST_VERSION else 0
+    fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | header_flags))
     return tun
 
 

@@ -6,7 +6,6 @@ packets of sessions that this host relays. WireGuard drops those that are not me
 
 from __future__ import annotations
 
-import ctypes
 import re
 import socket
 import struct
@@ -18,7 +17,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
-from smeg.edges.system.sockets import IP_PKTINFO
+from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
@@ -29,44 +28,35 @@ from smeg.paths.evidence.path_probes import MAGIC
 from smeg.public_addresses import is_public
 from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.table import (
-    COOKIE,
-    COOKIE_BYTES,
-    DATA,
-    INITIATION,
-    MIN_DATA_BYTES,
-    RESPONSE,
-    RESPONSE_BYTES,
-    Flow,
-)
+from smeg.relaying.table import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES, Flow
 
 _HANDSHAKE_SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
-_NEXT_PACKET = re.compile(rb"\0\0\0(?:(?<=\x04...).{9}\0\0\0|(?<=[\x01-\x03]...)(?:.{144}|.{88}|.{60})\Z)", re.DOTALL)
+_NEXT_PACKET_IN_BATCH = re.compile(
+    rb"\0\0\0(?:(?<=\x04...).{9}\0\0\0|(?<=[\x01-\x03]...)(?:.{144}|.{88}|.{60})\Z)", re.DOTALL
+)
 """Matches at the second byte of the next packet in a GRO batch of data packets: either a data header with a counter
 below 2**40, or a final handshake packet. Starting with the literal zeros makes the search fast."""
-_HEADER = struct.Struct(">HHHH")
+_UDP_HEADER = struct.Struct(">HHHH")
 """The UDP header: source port, destination port, length, checksum."""
-_SO_ATTACH_FILTER = 26
 _SOL_RAW = 255
 _IPV6_CHECKSUM = 7
 _PACKET_INFO_BYTES = socket.CMSG_SPACE(20)
 _MAX_SESSIONS = 1900
 """A filter has at most 4,096 instructions, and each session needs two."""
 _BUFFER_BYTES = 1 << 20
-_MAX_READ = 512
+_MAX_PACKETS_PER_READ = 512
 """Packets per socket and call of `received`."""
 
 # Instructions of a socket filter (linux/bpf_common.h). Each is its code, two jumps (if true, if false) and an operand.
 _SKIP_IPV4_HEADER = (0xB1, 0, 0, 0)
 _LOAD_16_BITS = 0x48
 _LOAD_32_BITS = 0x40
-_JUMP_IF_EQUAL = 0x15
 _DROP = (0x06, 0, 0, 0)
 _ACCEPT = (0x06, 0, 0, 0x40000)
 
 
 class WireGuardPort:
-    """Implements the protocol in `smeg/relaying/port.py`. `opened` is False if raw sockets are not permitted."""
+    """Implements and is documented by `smeg/relaying/port.py`. `opened` is False if raw sockets are not permitted."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -125,14 +115,14 @@ class WireGuardPort:
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         for family, each in self._sockets.items():
-            for _ in range(_MAX_READ):
+            for _ in range(_MAX_PACKETS_PER_READ):
                 try:
                     host, local, datagram = _receive_datagram(each, family)
                 except OSError:
                     break
-                if len(datagram) >= _HEADER.size:
+                if len(datagram) >= _UDP_HEADER.size:
                     source, address = _decode_addresses(host, datagram[:2], local)
-                    batch = datagram[_HEADER.size :]
+                    batch = datagram[_UDP_HEADER.size :]
                     self.local_addresses.arrived(source, address, batch[:4] in (DATA, RESPONSE))
                     for payload in split_gro_batch(batch):
                         yield source, payload
@@ -142,7 +132,7 @@ class WireGuardPort:
         family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
         if family not in self._sockets:
             return
-        header = _HEADER.pack(self._port, to.port, _HEADER.size + len(payload), 0)
+        header = _UDP_HEADER.pack(self._port, to.port, _UDP_HEADER.size + len(payload), 0)
         addresses, info = _send_parameters(to.host, to.port, local, int(time.monotonic()))
         if family == socket.AF_INET:
             header = header[:6] + _checksum(addresses, header + payload)
@@ -176,26 +166,25 @@ def _attach_filter(raw: socket.socket, port: int, sessions: Sequence[int] | None
     """Install the BPF filter. `sessions` are the receiver indices to accept, or None for all."""
     instructions = [_SKIP_IPV4_HEADER] if raw.family == socket.AF_INET else []
     # The destination port.
-    instructions += [(_LOAD_16_BITS, 0, 0, 2), (_JUMP_IF_EQUAL, 1, 0, port), _DROP]
+    instructions += [(_LOAD_16_BITS, 0, 0, 2), (JUMP_IF_EQUAL, 1, 0, port), _DROP]
     # The WireGuard message type, or the magic number of a probe.
     instructions += [(_LOAD_32_BITS, 0, 0, 8)]
     for kind in (INITIATION, RESPONSE, COOKIE, MAGIC):
-        instructions += [(_JUMP_IF_EQUAL, 0, 1, int.from_bytes(kind)), _ACCEPT]
-    instructions += [(_JUMP_IF_EQUAL, 1, 0, int.from_bytes(DATA)), _DROP]
+        instructions += [(JUMP_IF_EQUAL, 0, 1, int.from_bytes(kind)), _ACCEPT]
+    instructions += [(JUMP_IF_EQUAL, 1, 0, int.from_bytes(DATA)), _DROP]
     # The receiver index of a data packet.
     instructions += [(_LOAD_32_BITS, 0, 0, 12)]
     for index in sessions or ():
-        instructions += [(_JUMP_IF_EQUAL, 0, 1, index), _ACCEPT]
+        instructions += [(JUMP_IF_EQUAL, 0, 1, index), _ACCEPT]
     instructions += [_ACCEPT if sessions is None else _DROP]
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *instruction) for instruction in instructions))
-    raw.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HL", len(instructions), ctypes.addressof(code)))
+    attach_filter(raw, instructions)
 
 
 def split_gro_batch(payload: bytes) -> Iterator[bytes]:
     """Split packets that GRO may have coalesced. All have the same size, except that the last may be smaller."""
     size = _HANDSHAKE_SIZES.get(payload[:4], 0)
     if payload[:4] == DATA:
-        match = _NEXT_PACKET.search(payload, MIN_DATA_BYTES + 1)
+        match = _NEXT_PACKET_IN_BATCH.search(payload, MIN_DATA_BYTES + 1)
         size = match.start() - 1 if match is not None else 0
     if not 0 < size < len(payload):
         yield payload

@@ -41,23 +41,23 @@ def choose_program(program: str) -> str:
     """Resolve the setting `wireguardProgram`. The default name means the newest installed version."""
     if program != DEFAULT_NAME:
         return program
-    found = installed_programs()
-    if len(found) == 1:
-        return found[0]
+    candidates = installed_programs()
+    if len(candidates) == 1:
+        return candidates[0]
     # Among equal versions, `max` keeps the first one found.
-    return max(found, key=lambda path: version(path) or (0, 0, 0), default=program)
+    return max(candidates, key=lambda path: version(path) or (0, 0, 0), default=program)
 
 
 def installed_programs() -> list[str]:
     path = os.pathsep.join([OWN_FOLDER, os.environ.get("PATH", os.defpath), *FOLDERS])
-    found = [
+    candidates = [
         str(Path(directory, name))
         for directory in path.split(os.pathsep)
         for name in NAMES
         if directory.startswith("/")
     ]
     by_real_path: dict[str, str] = {}
-    for candidate in found:
+    for candidate in candidates:
         if shutil.which(candidate):
             # A symbolic link such as /bin may lead to the same executable twice.
             by_real_path.setdefault(os.path.realpath(candidate), candidate)
@@ -90,8 +90,8 @@ def version(program: str, user: User | None = None, descriptors: Sequence[int] =
     match = _VERSION.match(output)
     if match is None:
         return None
-    found = int(match[1]), int(match[2]), int(match[3])
-    return FIRST_FAST_VERSION if found < FIRST_FAST_VERSION and _has_batching(program) else found
+    reported = int(match[1]), int(match[2]), int(match[3])
+    return FIRST_FAST_VERSION if reported < FIRST_FAST_VERSION and _has_batching(program) else reported
 
 
 def _has_batching(program: str) -> bool:

@@ -30,7 +30,7 @@ from smeg.relaying.table import Flow
 
 _MIN_NFT_FOR_RAW_KEYS = (1, 0, 6)
 """The oldest nft known to accept raw payload expressions in map keys. Some older ones crash on them."""
-_SLOW = "this host relays in userspace, which is slower than in the kernel"
+_SLOW_MESSAGE = "this host relays in userspace, which is slower than in the kernel"
 _LOOPBACK_INDEX = 1
 
 
@@ -52,14 +52,14 @@ class RelayOffload:
         """Replace the offloaded flows. Returns those that the kernel now forwards; the caller must relay the others.
 
         The caller still receives, and must relay, some packets of offloaded flows: fragments, packets above the next
-        link's MTU, mixed GRO batches, and packets that arrive on an unexpected link.
+        link's MTU, GRO batches for several receivers, and packets that arrive on an unexpected link.
         """
         self.problem = None
         try:
             with closing(RouteSocket()) as ip:
                 routes, links = _routes(flows, ip)
         except LocalError as error:
-            self.problem = SLOW_RELAY.caused_by(error.problem, _SLOW) if flows else None
+            self.problem = SLOW_RELAY.caused_by(error.problem, _SLOW_MESSAGE) if flows else None
             routes, links = {}, set()
         if not routes:
             self.close()
@@ -70,7 +70,7 @@ class RelayOffload:
         wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
         nft_error = self._write(relay_rules.for_old_nft(wanted) if self._nft_is_old else wanted)
         if nft_error:
-            self.problem = SLOW_RELAY.problem(f"{_SLOW}: {nft_error}", nft_remedy(nft_error))
+            self.problem = SLOW_RELAY.problem(f"{_SLOW_MESSAGE}: {nft_error}", nft_remedy(nft_error))
             self._written = None
             self.close()
             return frozenset()
@@ -94,8 +94,8 @@ class RelayOffload:
     @cached_property
     def _nft_is_old(self) -> bool:
         """Also true if the version is unknown, because the rules for old versions work with all."""
-        found = re.search(r"v(\d+)\.(\d+)\.(\d+)", run(["nft", "--version"]).output)
-        return found is None or tuple(map(int, found.groups())) < _MIN_NFT_FOR_RAW_KEYS
+        version = re.search(r"v(\d+)\.(\d+)\.(\d+)", run(["nft", "--version"]).output)
+        return version is None or tuple(map(int, version.groups())) < _MIN_NFT_FOR_RAW_KEYS
 
     @cached_property
     def _socket_uses_gro(self) -> bool:
@@ -119,13 +119,13 @@ class RelayOffload:
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:
     """The egress route of each flow that can be offloaded, and the set of their ingress links."""
     link_at = cache(ip.link_at)
-    local_for = {flow.to: flow.local for flow in flows}
+    local_address_for = {flow.to: flow.local for flow in flows}
 
     @cache
     def route_to(to: Endpoint) -> Route | None:
         """None if WireGuard's packets do not leave this host directly, for example if the route leads into a mesh."""
         with suppress(LocalError, ValueError):
-            local = source_address(to, local_for[to]) if local_for.get(to) else None
+            local = source_address(to, local_address_for[to]) if local_address_for.get(to) else None
             if (hop := ip.next_hop(ip_address(to.host), local)) and (source := local or source_address(to)):
                 link = link_at(hop.index)
                 # An unprintable interface name cannot be written in a rule.
@@ -138,7 +138,8 @@ def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route]
     for flow in flows:
         # Packets from `LOCALHOST` come from the proxy for WireGuard over TCP.
         is_over_tcp = flow.source.host == LOCALHOST
-        reverse, forward = None if is_over_tcp else route_to(flow.source), route_to(flow.to)
+        reverse = None if is_over_tcp else route_to(flow.source)
+        forward = route_to(flow.to)
         if (is_over_tcp or reverse) and forward and (":" in flow.source.host) == (":" in flow.to.host):
             links.add(reverse.link if reverse else link_at(_LOOPBACK_INDEX))
             routes[flow] = forward

@@ -1,18 +1,17 @@
 """Generates the nftables netdev table that relays WireGuard data packets. `relay_offload.py` loads it.
 
-On ingress, a verdict map takes the source endpoint and the WireGuard receiver index (the *session*, `@th,96,32`) to a
+On ingress, a verdict map takes the source endpoint and the WireGuard receiver index (`Flow.session`, `@th,96,32`) to a
 chain. The chain rewrites addresses and ports, and uses `fwd`, which bypasses routing, conntrack and other firewalls.
 
-The rules see only the first packet of a batch. A sender's GSO batch has a single receiver, but GRO (`gro.py`) may
-coalesce packets for different receivers: all of one size, except for a smaller last one. So links without GRO use the
-chain `separate`, and links with GRO use the chain `joined`, which forwards only
+GRO (`gro.py`) may coalesce one sender's packets for different receivers into a batch, of which the rules see only the
+first header. Links without GRO use the chain `separate`, which forwards everything. Links with GRO use the chain
+`joined`, which forwards only two kinds of datagram, and leaves the others to the daemon:
 
-- datagrams too short to hold two data packets, such as tunnelled TCP ACKs;
-- the packets of a bulk *transfer* whose packet size the daemon has seen, if the length is a multiple of that size. A
-  same-sized packet for another receiver may still hide in the batch. But soon one of those leads a batch, which puts
-  the sender into the set `mixed`, and suspends its offload for `MIXED_MILLISECONDS`.
+- Those too short to hold two data packets, such as tunnelled TCP ACKs.
+- Those of a bulk flow (maps `transfers4` and `transfers6`) whose length is a multiple of the flow's packet size.
 
-The daemon splits and relays everything else.
+A packet of the same size for another receiver can hide inside a bulk flow's batch, and is then misdelivered. As soon as
+a batch starts with such a packet, the sender is put into the set `mixed4` or `mixed6`, which suspends its offload.
 """
 
 from __future__ import annotations
@@ -29,17 +28,18 @@ from smeg.relaying.local_addresses import ROUTED
 from smeg.relaying.table import MIN_DATA_BYTES, Flow
 
 MIXED_MILLISECONDS = 500
+"""How long a sender stays in the set `mixed4` or `mixed6`."""
 _UDP_HEADER_BYTES = 8
 _IP_HEADER_BYTES = {4: 20, 6: 40}
 _LONGEST_DATAGRAM_BYTES = 65535
 _TWO_PACKETS_BYTES = 2 * (MIN_DATA_BYTES + 32)
 """The minimum length of two data packets with a payload. WireGuard pads an IP packet to at least 32 bytes."""
 _SENDER_TYPES = {4: "type ipv4_addr . inet_service", 6: "type ipv6_addr . inet_service"}
-_IP = {4: "ip", 6: "ip6"}
+_IP_KEYWORD = {4: "ip", 6: "ip6"}
 _ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
 """Matches a map element in `nft list` output, or the comment that `for_old_nft` writes in its place."""
-_SOURCE = re.compile(r"daddr set (\S+) udp dport set (\d+) ip6? saddr set (\S+)")
-"""The receiver and the source address in a rule of `_forwarding`."""
+_FORWARD_RULE = re.compile(r"daddr set (\S+) udp dport set (\d+) ip6? saddr set (\S+)")
+"""The receiver and the source address in a rule of `_forward_rule`."""
 
 
 class Route(Struct, frozen=True):
@@ -69,47 +69,46 @@ EMPTY_RULESET = Ruleset({}, {}, {})
 
 def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Ruleset:
     """The rules that forward these flows from the local UDP port `port`. They arrive on `links`."""
-    chains = {_chain("to", flow.to): _receiver_rules(port, flow.to, route, links) for flow, route in routes.items()}
-    elements = {
-        (f"flows{_version(flow.source)}", f"{_key(flow.source)} . {_session(flow)}"): _chain("to", flow.to)
-        for flow in routes
-    }
-    transfers: dict[Endpoint, list[Flow]] = {}
+    chains: dict[str, tuple[str, ...]] = {}
+    elements: dict[tuple[str, str], str] = {}
+    bulk_flows: dict[Endpoint, list[Flow]] = {}
     for flow, route in routes.items():
-        headers = _IP_HEADER_BYTES[_version(flow.to)] + _UDP_HEADER_BYTES
+        chain = _chain_name("to", flow.to)
+        chains[chain] = _receiver_rules(port, flow.to, route, links)
+        elements[f"flows{_ip_version(flow.source)}", f"{_map_key(flow.source)} . {_receiver_index(flow)}"] = chain
+        headers = _IP_HEADER_BYTES[_ip_version(flow.to)] + _UDP_HEADER_BYTES
         if any(links.values()) and 0 < flow.packet_bytes <= route.mtu - headers:
-            transfers.setdefault(flow.source, []).append(flow)
-    for sender, flows in transfers.items():
-        chain = elements[f"transfers{_version(sender)}", _key(sender)] = _chain("transfer", sender)
-        chains[chain] = _transfer_rules(port, flows, routes[flows[0]])
+            bulk_flows.setdefault(flow.source, []).append(flow)
+    for sender, flows in bulk_flows.items():
+        chain = elements[f"transfers{_ip_version(sender)}", _map_key(sender)] = _chain_name("transfer", sender)
+        chains[chain] = _bulk_flow_rules(port, flows, routes[flows[0]])
     return Ruleset(links, chains, elements)
 
 
 def _receiver_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]) -> tuple[str, ...]:
     """Packets above the egress MTU are left to the daemon, which can fragment them."""
     larger_mtu_links = sorted(link.index for link in links if link.mtu > route.mtu)
-    return *(f"meta iif {index} meta length > {route.mtu} accept" for index in larger_mtu_links), _forwarding(
-        port, to, route
-    )
+    skip_oversized = (f"meta iif {index} meta length > {route.mtu} accept" for index in larger_mtu_links)
+    return *skip_oversized, _forward_rule(port, to, route)
 
 
-def _transfer_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, ...]:
-    """`flows` have the same sender, receiver and size of packets."""
-    size, version = flows[0].packet_bytes, _version(flows[0].source)
-    sender, mixed = f"{_IP[version]} saddr . udp sport", f"@mixed{version}"
-    other_session = " ".join(sorted(f"@th,96,32 != {_session(flow)}" for flow in flows))
+def _bulk_flow_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, ...]:
+    """The rules for one sender's bulk `flows`, which share a receiver and a packet size. `accept` skips the offload."""
+    size, version = flows[0].packet_bytes, _ip_version(flows[0].source)
+    sender, mixed = f"{_IP_KEYWORD[version]} saddr . udp sport", f"@mixed{version}"
+    other_receiver = " ".join(sorted(f"@th,96,32 != {_receiver_index(flow)}" for flow in flows))
     multiples = range(_UDP_HEADER_BYTES + size, _LONGEST_DATAGRAM_BYTES + 1, size)
     return (
         f"udp length < {multiples[0]} accept",
-        f"{other_session} update {mixed} {{ {sender} }}",
-        f"{other_session} accept",
+        f"{other_receiver} update {mixed} {{ {sender} }}",
+        f"{other_receiver} accept",
         f"udp length != {{ {', '.join(map(str, multiples))} }} accept",
-        f"{sender} != {mixed} {_forwarding(port, flows[0].to, route)}",
+        f"{sender} != {mixed} {_forward_rule(port, flows[0].to, route)}",
     )
 
 
-def _forwarding(port: int, to: Endpoint, route: Route) -> str:
-    ip = _IP[_version(to)]
+def _forward_rule(port: int, to: Endpoint, route: Route) -> str:
+    ip = _IP_KEYWORD[_ip_version(to)]
     return (
         f"{ip} daddr set {to.host} udp dport set {to.port} {ip} saddr set {route.source} udp sport set {port} "
         f'fwd {ip} to {route.neighbour} device "{route.link.name}"'
@@ -117,8 +116,8 @@ def _forwarding(port: int, to: Endpoint, route: Route) -> str:
 
 
 def for_old_nft(ruleset: Ruleset) -> Ruleset:
-    """Rewrite for an nft without raw payload expressions in map keys. The maps then lead to one chain per sender, which
-    tests that sender's sessions in turn."""
+    """Convert a ruleset for an old nft, whose map keys cannot contain the receiver index (a raw payload expression).
+    The maps then lead to one chain per sender, which compares that sender's receiver indices in turn."""
     senders: dict[str, list[str]] = {}
     elements = {}
     for (name, key), target in sorted(ruleset.elements.items()):
@@ -126,7 +125,7 @@ def for_old_nft(ruleset: Ruleset) -> Ruleset:
             elements[name, key] = target
             continue
         host, port, session = key.split(" . ")
-        chain = elements[name, f"{host} . {port}"] = _chain("sender", Endpoint(host, int(port)))
+        chain = elements[name, f"{host} . {port}"] = _chain_name("sender", Endpoint(host, int(port)))
         senders.setdefault(chain, []).append(f'@th,96,32 {session} goto {target} comment "for {key} : goto {target}"')
     chains = {**ruleset.chains, **{chain: tuple(rules) for chain, rules in senders.items()}}
     return Ruleset(ruleset.links, chains, elements, by_sender=True)
@@ -134,7 +133,8 @@ def for_old_nft(ruleset: Ruleset) -> Ruleset:
 
 def listed_flows(listing: str) -> frozenset[Flow]:
     """Parse the flows from the output of `nft list table`."""
-    sources = {_chain("to", Endpoint(host, int(port))): local for host, port, local in _SOURCE.findall(listing)}
+    rules = _FORWARD_RULE.findall(listing)
+    sources = {_chain_name("to", Endpoint(host, int(port))): local for host, port, local in rules}
     return frozenset(
         Flow(
             Endpoint(host, int(port)),
@@ -146,19 +146,19 @@ def listed_flows(listing: str) -> frozenset[Flow]:
     )
 
 
-def _version(endpoint: Endpoint) -> int:
+def _ip_version(endpoint: Endpoint) -> int:
     return 6 if ":" in endpoint.host else 4
 
 
-def _chain(kind: str, endpoint: Endpoint) -> str:
+def _chain_name(kind: str, endpoint: Endpoint) -> str:
     return f"{kind}-{endpoint.host.replace(':', '_')}-{endpoint.port}"
 
 
-def _key(endpoint: Endpoint) -> str:
+def _map_key(endpoint: Endpoint) -> str:
     return f"{endpoint.host} . {endpoint.port}"
 
 
-def _session(flow: Flow) -> str:
+def _receiver_index(flow: Flow) -> str:
     # nftables compares octets as if they were one number in network byte order.
     return f"{int.from_bytes(flow.session.to_bytes(4, 'little'), 'big'):#010x}"
 
@@ -168,8 +168,8 @@ def table_text(table: str, port: int, wanted: Ruleset) -> str:
     # Match only local destinations, and no fragments: those lack the UDP and WireGuard headers.
     data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
     unfragmented = {4: f"ip frag-off & 0x3fff == 0 {data}", 6: f"ip6 nexthdr udp {data}"}
-    sets, separate, joined = [], [], [f"udp length < {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES} goto separate"]
-    for version, ip in _IP.items():
+    sets, no_gro_rules, gro_rules = [], [], [f"udp length < {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES} goto separate"]
+    for version, ip in _IP_KEYWORD.items():
         sender, sender_type = f"{ip} saddr . udp sport", _SENDER_TYPES[version]
         flow = sender if wanted.by_sender else f"{sender} . @th,96,32"
         sets += [
@@ -177,9 +177,9 @@ def table_text(table: str, port: int, wanted: Ruleset) -> str:
             f"map transfers{version} {{ {sender_type} : verdict; }}",
             f"set mixed{version} {{ {sender_type}; flags dynamic, timeout; timeout {MIXED_MILLISECONDS}ms; }}",
         ]
-        separate += [f"{unfragmented[version]} {flow} vmap @flows{version}"]
-        joined += [f"{unfragmented[version]} {sender} vmap @transfers{version}"]
-    lines = [*sets, "chain separate {", *separate, "}", "chain joined {", *joined, "}"]
+        no_gro_rules += [f"{unfragmented[version]} {flow} vmap @flows{version}"]
+        gro_rules += [f"{unfragmented[version]} {sender} vmap @transfers{version}"]
+    lines = [*sets, "chain separate {", *no_gro_rules, "}", "chain joined {", *gro_rules, "}"]
     for link in sorted(wanted.links, key=lambda link: link.index):
         hook = f'type filter hook ingress device "{link.name}" priority -500; policy accept;'
         lines += [f"chain from-{link.index} {{", hook, f"goto {'joined' if wanted.links[link] else 'separate'}", "}"]
@@ -190,16 +190,16 @@ def changes_text(table: str, written: Ruleset, wanted: Ruleset) -> str:
     """A script for `nft -f` that turns `written` into `wanted`. Both must have the same links."""
     removed = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
     added = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}
-    lines = [*_elements("delete", table, removed)]
+    lines = [*_element_commands("delete", table, removed)]
     for chain, rules in wanted.chains.items():
         if written.chains.get(chain) != rules:
             lines += [f"add chain netdev {table} {chain}", f"flush chain netdev {table} {chain}"]
             lines += [f"add rule netdev {table} {chain} {rule}" for rule in rules]
-    lines += _elements("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in added.items()))
+    lines += _element_commands("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in added.items()))
     for (name, key), chain in wanted.elements.items():
         if name.startswith("transfers") and written.chains.get(chain) not in (None, wanted.chains[chain]):
-            # The new transfer's own packets have marked the sender as mixed. Add before deleting, because deleting a
-            # missing element fails.
+            # The changed bulk flow's own packets have put its sender into the set `mixed`. Add before deleting, because
+            # deleting a missing element fails.
             mixed = name.replace("transfers", "mixed")
             lines += [f"{command} element netdev {table} {mixed} {{ {key} }}" for command in ("add", "delete")]
     lines += [
@@ -208,7 +208,7 @@ def changes_text(table: str, written: Ruleset, wanted: Ruleset) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _elements(command: str, table: str, elements: Iterable[tuple[str, str]]) -> Iterator[str]:
+def _element_commands(command: str, table: str, elements: Iterable[tuple[str, str]]) -> Iterator[str]:
     """Commands that add or delete elements, each given with the name of its map."""
     by_map: dict[str, list[str]] = {}
     for name, element in elements:

@@ -64,11 +64,12 @@ def read_address(address: nlmsg) -> IPv4Interface | IPv6Interface:
 
 def new_route_message(route: KernelRoute) -> nlmsg:
     """Routes outside the main table get scope `universe`, so that the kernel never resolves a gateway through them."""
-    scope = "host" if route.kind == "local" else "link" if route.table == MAIN_TABLE else "universe"
+    unicast_scope = "link" if route.table == MAIN_TABLE else "universe"
+    scope = "host" if route.kind == "local" else unicast_scope
     return route_message(route, scope, type=rtnl.rt_type[route.kind])
 
 
-def route_message(route: KernelRoute, scope: str = "nowhere", **more: object) -> nlmsg:
+def route_message(route: KernelRoute, scope: str = "nowhere", **extra_fields: object) -> nlmsg:
     """In a delete request, scope `nowhere` matches any scope. The MTU distinguishes otherwise equal IPv4 routes."""
     return message(
         rtmsg,
@@ -81,7 +82,7 @@ def route_message(route: KernelRoute, scope: str = "nowhere", **more: object) ->
         RTA_OIF=route.index or None,
         RTA_PRIORITY=route.metric,
         RTA_METRICS={"attrs": [("RTAX_MTU", route.mtu)]} if route.mtu else None,
-        **more,
+        **extra_fields,
     )
 
 
@@ -121,9 +122,9 @@ def rule_message(rule: RoutingRule) -> nlmsg:
         FRA_FWMARK=mark if mark != ANY else None,
         FRA_FWMASK=_ALL_BITS if mark != ANY else None,
         FRA_IP_PROTO=rule.protocol or None,
-        FRA_SPORT_RANGE=_single_range(rule.source_port) if rule.source_port else None,
-        FRA_DPORT_RANGE=_single_range(rule.destination_port) if rule.destination_port else None,
-        FRA_UID_RANGE=_single_range(rule.user) if rule.user != ANY else None,
+        FRA_SPORT_RANGE=_format_range(rule.source_port) if rule.source_port else None,
+        FRA_DPORT_RANGE=_format_range(rule.destination_port) if rule.destination_port else None,
+        FRA_UID_RANGE=_format_range(rule.user) if rule.user != ANY else None,
     )
 
 
@@ -163,18 +164,18 @@ def read_foreign_rule(rule: nlmsg) -> ForeignRule:
         mark=rule.get("fwmark", 0),
         mask=rule.get("fwmask", 0),
         protocol=parsed.protocol,
-        ports=_read_range(rule.get("dport_range")),
-        users=_read_range(rule.get("uid_range")),
+        ports=_parse_range(rule.get("dport_range")),
+        users=_parse_range(rule.get("uid_range")),
         has_other_selector=bool(parsed.tos) or any(map(rule.get, _OTHER_SELECTORS)),
         iif=rule.get("iifname", ""),
     )
 
 
-def _read_range(numbers: str | None) -> range | None:
+def _parse_range(numbers: str | None) -> range | None:
     return range(_range_start(numbers, 0), int(numbers.rpartition(":")[2]) + 1) if numbers else None
 
 
-def _single_range(number: int) -> str:
+def _format_range(number: int) -> str:
     return f"{number}:{number}"
 
 

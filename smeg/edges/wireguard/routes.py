@@ -7,9 +7,9 @@
 | `UNMARKED_TABLE` | to shared subnets and exit nodes; WireGuard's own packets have a fwmark, and skip it |
 | `own_table(index)` | for packets with one of the interface's source addresses |
 
-`OVERLAY_TABLE` is used while another member is the subnet router for a subnet in which this host has an address.
-Requests to that address arrive through the subnet router, and the requester's WireGuard accepts replies only from it.
-So the replies must avoid the direct tunnel, and are routed by a main table without mesh routes.
+`OVERLAY_TABLE` is used while this host has an address in a subnet that another member shares (as its subnet router).
+Requests to that address come through the subnet router, so the requester's WireGuard accepts replies only from there.
+With the mesh routes out of the main table, such replies follow the LAN's routes instead of the direct tunnel.
 """
 
 from __future__ import annotations
@@ -58,19 +58,19 @@ class Routes:
         self._mtu_routes = {(route.table, _prefix(route)) for route in mtu_routes}
 
     def add(self, link: Link, table: Table, prefix: IPv6Network) -> None:
-        """Call `reconcile_tables` afterwards."""
+        """Route a prefix through the link. Call `reconcile_tables` afterwards."""
         check_ipv6(link.name)
         if table is not Table.MAIN:
             self._ip.check_policy_routing(6)
-        self._ip.add_route(KernelRoute(_table_number(table, link.index), prefix, link.index, METRIC), link.name)
+        self._ip.add_route(KernelRoute(_table_id(table, link.index), prefix, link.index, METRIC), link.name)
 
     def remove(self, link: Link, table: Table, prefix: IPv6Network) -> None:
-        """Call `reconcile_tables` afterwards."""
-        numbers = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_table_number(table, link.index),)
-        has_mtu = any((number, prefix) in self._mtu_routes for number in numbers)
+        """Remove a prefix's route, and its MTU route if it has one. Call `reconcile_tables` afterwards."""
+        table_ids = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_table_id(table, link.index),)
+        has_mtu = any((table_id, prefix) in self._mtu_routes for table_id in table_ids)
         for metric in (MTU_METRIC, METRIC) if has_mtu else (METRIC,):
-            for number in numbers:
-                self._ip.remove_route(KernelRoute(number, prefix, link.index, metric))
+            for table_id in table_ids:
+                self._ip.remove_route(KernelRoute(table_id, prefix, link.index, metric))
 
     def set_mtus(self, link: Link, mtus: Mapping[tuple[Table, IPv6Network], int]) -> None:
         """Set the path MTU of exactly these prefixes. Each gets an extra route with the MTU and a lower metric."""
@@ -79,8 +79,8 @@ class Routes:
         existing = {route for route in routes if route.metric == MTU_METRIC}
         wanted = set()
         for (table, prefix), mtu in mtus.items():
-            number = main if table is Table.MAIN else _table_number(table, link.index)
-            wanted.add(KernelRoute(number, prefix, link.index, MTU_METRIC, mtu))
+            table_id = main if table is Table.MAIN else _table_id(table, link.index)
+            wanted.add(KernelRoute(table_id, prefix, link.index, MTU_METRIC, mtu))
         for route in existing - wanted:
             self._ip.remove_route(route)
         for route in wanted - existing:
@@ -88,26 +88,26 @@ class Routes:
         self._mtu_routes = {(route.table, _prefix(route)) for route in wanted}
 
     def has_misplaced(self, routes: Sequence[KernelRoute]) -> bool:
-        misplaced, _ = self._misplaced(routes)
+        misplaced, _ = self._find_misplaced(routes)
         return bool(misplaced)
 
     def reconcile_tables(self) -> None:
         """Move all mesh routes between `MAIN_TABLE` and `OVERLAY_TABLE` as needed, adding before removing."""
         with _move_lock:
-            misplaced, table = self._misplaced(self._ip.routes())
+            misplaced, table = self._find_misplaced(self._ip.routes())
             for route in misplaced:
-                self._copy(route, table)
+                self._copy_to_table(route, table)
             for route in misplaced:
                 self._ip.remove_route(route)
 
-    def _misplaced(self, routes: Sequence[KernelRoute]) -> tuple[list[KernelRoute], int]:
+    def _find_misplaced(self, routes: Sequence[KernelRoute]) -> tuple[list[KernelRoute], int]:
         """The routes into meshes that are in the wrong table, and the number of the right table."""
         # Ignore an exit node's `::/0`. It contains every address, but its traffic is usually masqueraded.
         subnets = [route.prefix for route in routes if route.table == UNMARKED_TABLE and route.prefix.prefixlen]
         has_address_in_subnet = subnets and any(each.ip in network for each in outside_ipv6() for network in subnets)
         must_move = has_address_in_subnet and TO_OVERLAY_TABLE in (self._ip.rules(6) or ())
-        right, wrong = (OVERLAY_TABLE, MAIN_TABLE) if must_move else (MAIN_TABLE, OVERLAY_TABLE)
-        return [route for route in routes if route.table == wrong], right
+        right_table, wrong_table = (OVERLAY_TABLE, MAIN_TABLE) if must_move else (MAIN_TABLE, OVERLAY_TABLE)
+        return [route for route in routes if route.table == wrong_table], right_table
 
     def remove_exit_routes(self) -> None:
         """Remove the default routes, and the pieces of them that balance load across exit nodes."""
@@ -115,7 +115,7 @@ class Routes:
             if route.table == UNMARKED_TABLE and is_part_of_default(_prefix(route)):
                 self._ip.remove_route(route)
 
-    def _copy(self, route: KernelRoute, table: int) -> None:
+    def _copy_to_table(self, route: KernelRoute, table: int) -> None:
         """Copy a route into another table, ignoring that its interface, perhaps another mesh's, may just have gone."""
         try:
             self._ip.add_route(replace(route, table=table), f"interface {route.index}")
@@ -130,10 +130,10 @@ def prefixes_by_table(index: int, routes: Sequence[KernelRoute]) -> dict[Table, 
     for route in routes:
         if route.index == index and route.metric != MTU_METRIC:
             found.setdefault(MAIN_TABLE if route.table == OVERLAY_TABLE else route.table, set()).add(_prefix(route))
-    return {table: tuple(sorted(found.get(_table_number(table, index), ()))) for table in Table}
+    return {table: tuple(sorted(found.get(_table_id(table, index), ()))) for table in Table}
 
 
-def _table_number(table: Table, index: int) -> int:
+def _table_id(table: Table, index: int) -> int:
     match table:
         case Table.MAIN:
             return MAIN_TABLE

@@ -68,7 +68,7 @@ class RouteSocket:
         with translate_errors("open a netlink socket", "the kernel"):
             self._netlink = Netlink(NETLINK_ROUTE)
             self._netlink.filter_dumps()
-        self._with_policy_routing: set[int] = set()
+        self._checked_families: set[int] = set()
 
     def close(self) -> None:
         self._netlink.close()
@@ -136,8 +136,8 @@ class RouteSocket:
 
     def addresses(self, index: int) -> tuple[IPv6Interface, ...]:
         """The IPv6 addresses of an interface, sorted, without the link-local ones. Empty if it is gone."""
-        found = (each for at, each in self._addresses(AF_INET6, index) if at == index and not each.is_link_local)
-        return tuple(sorted(each for each in found if isinstance(each, IPv6Interface)))
+        on_link = (each for link_index, each in self._addresses(AF_INET6, index) if link_index == index)
+        return tuple(sorted(each for each in on_link if isinstance(each, IPv6Interface) and not each.is_link_local))
 
     def all_addresses(self) -> list[tuple[int, IPv4Interface | IPv6Interface]]:
         """The addresses of both families, each with the index of its interface."""
@@ -184,9 +184,14 @@ class RouteSocket:
         `LocalError` if there is no route. `source` matters for policy routing."""
         family = AF_INET if address.version == 4 else AF_INET6
         without_zone = str(address).partition("%")[0]
-        origin = {} if source is None else {"src_len": source.max_prefixlen, "RTA_SRC": str(source)}
+        source_fields = {} if source is None else {"src_len": source.max_prefixlen, "RTA_SRC": str(source)}
         query = message(
-            rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=without_zone, RTA_MARK=DIRECT_MARK, **origin
+            rtmsg,
+            family=family,
+            dst_len=address.max_prefixlen,
+            RTA_DST=without_zone,
+            RTA_MARK=DIRECT_MARK,
+            **source_fields,
         )
         with translate_errors("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
@@ -204,10 +209,9 @@ class RouteSocket:
 
     def foreign_rules(self, family: int) -> list[ForeignRule] | None:
         """The foreign routing rules, including the kernel's, in order. None if the kernel has no policy routing."""
-        found = self._all_rules(family)
-        return (
-            None if found is None else [read_foreign_rule(each) for each in found if each.get("protocol") != PROTOCOL]
-        )
+        if (found := self._all_rules(family)) is None:
+            return None
+        return [read_foreign_rule(each) for each in found if each.get("protocol") != PROTOCOL]
 
     def _all_rules(self, family: int) -> list[nlmsg] | None:
         with translate_errors("read the routing rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):
@@ -216,11 +220,11 @@ class RouteSocket:
 
     def check_policy_routing(self, family: int) -> None:
         """Raise `LocalError` if the kernel has only one routing table, in which case every route would end up there."""
-        if family not in self._with_policy_routing and self.rules(family) is None:
+        if family not in self._checked_families and self.rules(family) is None:
             problem = f"this kernel has no policy routing, which IPv{family} routes out of a mesh need"
             option = "CONFIG_IP_MULTIPLE_TABLES" if family == 4 else "CONFIG_IPV6_MULTIPLE_TABLES"
             raise NO_POLICY_ROUTING.error(problem, option=option)
-        self._with_policy_routing.add(family)
+        self._checked_families.add(family)
 
     def add_rule(self, rule: RoutingRule) -> None:
         with translate_errors(f"add the routing rule {rule.priority}", "policy routing", ignored=(errno.EEXIST,)):

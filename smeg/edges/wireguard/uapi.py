@@ -117,9 +117,9 @@ class DeviceReader:
     """Parses successive `get` responses, and reuses the result for each peer whose lines have not changed."""
 
     def __init__(self) -> None:
-        self._parsed: dict[str, tuple[WgPeer, _PeerFields]] = {}
+        self._peer_cache: dict[str, tuple[WgPeer, _PeerFields]] = {}
         """The peers of the last response, by their text."""
-        self._read_head = lru_cache(maxsize=1)(_read_head)
+        self._parse_device_lines = lru_cache(maxsize=1)(_parse_device_lines)
 
     def read(self, response: bytes, now: float) -> UapiDevice:
         """See `parse_get`."""
@@ -129,13 +129,13 @@ class DeviceReader:
         if number:
             raise error_for_errno(number, "read the state", "the userspace WireGuard device")
         with _translate_parse_errors():
-            head, *texts = body.split("\npublic_key=")
-            public_key, listen_port, fwmark = self._read_head(head)
-            self._parsed = {text: self._parsed.get(text) or _read_peer(text) for text in texts}
-            peers = {peer.public_key: peer for peer, _ in self._parsed.values()}
-            if len(peers) != len(texts):
+            head, *peer_texts = body.split("\npublic_key=")
+            public_key, listen_port, fwmark = self._parse_device_lines(head)
+            self._peer_cache = {text: self._peer_cache.get(text) or _parse_peer(text) for text in peer_texts}
+            peers = {peer.public_key: peer for peer, _ in self._peer_cache.values()}
+            if len(peers) != len(peer_texts):
                 raise ValueError("the same peer twice")
-        handshakes = {peer.public_key: _stats(fields, now) for peer, fields in self._parsed.values()}
+        handshakes = {peer.public_key: _build_stats(fields, now) for peer, fields in self._peer_cache.values()}
         return UapiDevice(public_key, listen_port, fwmark, peers, handshakes)
 
 
@@ -164,8 +164,7 @@ class UapiSocket:
         return parse_status(self._request(request)[0])
 
     def is_listening(self) -> bool:
-        """Whether a process listens on the socket. The socket file alone does not show that: a killed process leaves it
-        behind."""
+        """Whether a process listens on the socket. The file alone proves nothing: a killed process leaves it behind."""
         try:
             self._connect().close()
         except (FileNotFoundError, ConnectionRefusedError):
@@ -210,6 +209,8 @@ class UapiSocket:
 
 
 class _UapiSocketWithHelper(UapiSocket):
+    """For a daemon that has dropped root: its root helper does what the daemon has no permission for."""
+
     def needs_helper(self) -> bool:
         return not os.access(self.path, os.W_OK) and self.is_listening()
 
@@ -270,7 +271,7 @@ def _split_lines(lines: Iterable[str]) -> Iterator[tuple[str, str]]:
         yield key, value
 
 
-def _read_head(text: str) -> tuple[bytes, int, int]:
+def _parse_device_lines(text: str) -> tuple[bytes, int, int]:
     """The public key, the port and the firewall mark in the lines before the first peer."""
     public_key, listen_port, fwmark = b"", 0, 0
     for key, value in _split_lines(text.split("\n")[1:]):
@@ -286,16 +287,16 @@ def _read_head(text: str) -> tuple[bytes, int, int]:
     return public_key, listen_port, fwmark
 
 
-def _read_peer(text: str) -> tuple[WgPeer, _PeerFields]:
+def _parse_peer(text: str) -> tuple[WgPeer, _PeerFields]:
     """`text` begins with the value of the peer's `public_key`."""
     public_key, *lines = text.split("\n")
     fields = _PeerFields([])
     for key, value in _split_lines(lines):
-        _read_peer_line(fields, key, value)
-    return _peer(_parse_key(public_key), fields), fields
+        _apply_peer_line(fields, key, value)
+    return _build_peer(_parse_key(public_key), fields), fields
 
 
-def _read_peer_line(fields: _PeerFields, key: str, value: str) -> None:
+def _apply_peer_line(fields: _PeerFields, key: str, value: str) -> None:
     match key:
         case "endpoint":
             fields.endpoint = _parse_endpoint(value)
@@ -330,10 +331,10 @@ def _parse_endpoint(text: str) -> Endpoint:
     return Endpoint(str(address), _parse_number(port, 0xFFFF))
 
 
-def _peer(key: bytes, fields: _PeerFields) -> WgPeer:
+def _build_peer(key: bytes, fields: _PeerFields) -> WgPeer:
     return WgPeer(key, tuple(sorted(fields.prefixes)), fields.endpoint, fields.keepalive, fields.preshared)
 
 
-def _stats(fields: _PeerFields, now: float) -> PeerStats:
+def _build_stats(fields: _PeerFields, now: float) -> PeerStats:
     age = max(now - fields.handshake / 1e9, 0.0) if fields.handshake else None
     return PeerStats(fields.endpoint, age, fields.received, fields.sent)

@@ -35,14 +35,7 @@ from smeg.edges.wireguard.uapi import (
 )
 from smeg.edges.wireguard.version_check import running_version, version_text
 from smeg.errors import LocalError
-from smeg.model.tunnels.interface import (
-    DIRECT_MARK,
-    InterfaceSpec,
-    InterfaceState,
-    PeerStats,
-    RemovePeer,
-    SetPeer,
-)
+from smeg.model.tunnels.interface import DIRECT_MARK, InterfaceSpec, InterfaceState, PeerStats, RemovePeer, SetPeer
 from smeg.problems.interfaces import INTERFACE_GONE, NO_BACKEND, WIREGUARD_IS_ROOT
 from smeg.replacing import replace
 
@@ -67,7 +60,7 @@ class UserspaceBackend(HostBackend):
         self._child: subprocess.Popen[bytes] | None = None
         self._adopted: OtherProcess | None = None
         """The process, if an earlier daemon started it."""
-        self._timeouts = 0
+        self._consecutive_timeouts = 0
         self._reader = DeviceReader()
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
@@ -129,20 +122,20 @@ class UserspaceBackend(HostBackend):
             self._socket = self._child = self._adopted = None
             self.notes = ()
             self._reader = DeviceReader()
-            self._timeouts = 0
+            self._consecutive_timeouts = 0
 
     def _uapi(self) -> UapiSocket:
         return uapi_socket(self._require_open().spec.name)
 
     def _read_device(self) -> UapiDevice:
         """Reports a hung process as `device-gone`, so that the owner closes this backend and opens a new one."""
-        while self._timeouts < ATTEMPTS_UNTIL_HUNG:
+        while self._consecutive_timeouts < ATTEMPTS_UNTIL_HUNG:
             try:
                 response = self._uapi().get()
             except UapiTimeoutError:
-                self._timeouts += 1
+                self._consecutive_timeouts += 1
             else:
-                self._timeouts = 0
+                self._consecutive_timeouts = 0
                 return self._reader.read(response, time.time())
         message = f"{self._program} for {self._require_open().spec.name} has stopped answering"
         raise INTERFACE_GONE.error(message, "hung")
@@ -159,8 +152,8 @@ class UserspaceBackend(HostBackend):
             has_exited = self._child is not None and self._child.poll() is not None
             if has_exited or time.monotonic() > deadline:
                 output = error_output(choose_program(self._program), name) if has_exited else ""
-                why = "stopped immediately" if has_exited else f"was not ready within {START_SECONDS:g} s"
-                message = f"{self._program} -f {name} {why}" + (f": {output}" if output else "")
+                reason = "stopped immediately" if has_exited else f"was not ready within {START_SECONDS:g} s"
+                message = f"{self._program} -f {name} {reason}" + (f": {output}" if output else "")
                 if not os.path.exists(TUN):
                     raise NO_BACKEND.error(f"there is no /dev/net/tun, and {message}", "tun")
                 raise NO_BACKEND.error(message, "start", program=self._program)

@@ -13,7 +13,7 @@ _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 
 
 def slow_version(program: str, reported: Iterable[str]) -> tuple[str, bool]:
-    """Returns (the slow version in use or "", whether a fast one is installed and only needs to be started).
+    """Returns the oldest version in use if it is slow (or else ""), and whether a restart would start a fast one.
 
     `reported` are the versions that run the daemon's interfaces. Without any, the installed version counts.
     """

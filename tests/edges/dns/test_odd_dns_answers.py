@@ -46,4 +46,4 @@ def test_a_lookup_takes_only_addresses_of_the_internet(
         response.answer.append(dns.rrset.from_text(query.question[0].name, 60, rdclass, "A", data))
         return [response]
 
-    assert set(direct_lookups._resolve_at_first("peer.example", [resolver(with_odd_record).server])) == {"192.0.2.1"}
+    assert set(direct_lookups._first_answer("peer.example", [resolver(with_odd_record).server])) == {"192.0.2.1"}

@@ -28,8 +28,8 @@ def test_the_servers_behind_a_resolver_are_used_only_if_they_are_known(
     for name, servers in files.items():
         (tmp_path / name).write_text("".join(f"nameserver {each}\n" for each in servers))
     monkeypatch.setattr(resolved, "is_running", lambda: False)
-    monkeypatch.setattr(nameservers, "_FILES", (tmp_path / "programs",))
-    monkeypatch.setattr(nameservers, "_NETWORK_MANAGER", tmp_path / "announced")
+    monkeypatch.setattr(nameservers, "_RESOLV_CONFS", (tmp_path / "programs",))
+    monkeypatch.setattr(nameservers, "_NETWORK_MANAGER_CONF", tmp_path / "announced")
     monkeypatch.setattr(upstream, "libc_resolvers", lambda: nameservers.libc_resolvers(tmp_path / "programs"))
     found = read_upstream([])
     assert (is_upstream_known(), hosts(found.scopes), hosts(found.for_endpoints)) == (

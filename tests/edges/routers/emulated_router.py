@@ -73,7 +73,7 @@ class EmulatedRouter:
         patch.setattr(port_mapping, "default_router", lambda: ROUTER)
         patch.setattr(port_mapping, "own_address", lambda router: OWN)
         patch.setattr(upnp, "own_address", lambda router: OWN)
-        patch.setattr(upnp, "_locations", lambda router: [self.location])
+        patch.setattr(upnp, "_discover_locations", lambda router: [self.location])
         patch.setattr(upnp, "ConnectionWithDeadline", self._connect)
         patch.setattr(port_control, "exchange", lambda router, packet: self.pcp)
         patch.setattr(nat_pmp, "exchange", lambda router, packet: self.nat_pmp[packet(b"")[1] != 0])

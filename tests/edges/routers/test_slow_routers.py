@@ -59,7 +59,7 @@ def listener() -> Iterator[socket.socket]:
 )
 def test_one_slow_answer(listener: socket.socket, monkeypatch: pytest.MonkeyPatch, first: bytes, part: bytes) -> None:
     monkeypatch.setattr(upnp, "HTTP_TIMEOUT", 10 * PAUSE)
-    monkeypatch.setattr(upnp, "_locations", lambda *_: [f"http://{HOST}:{listener.getsockname()[1]}/"])
+    monkeypatch.setattr(upnp, "_discover_locations", lambda *_: [f"http://{HOST}:{listener.getsockname()[1]}/"])
     accepted: list[socket.socket] = []
 
     def send_part(number: int) -> None:
@@ -76,7 +76,9 @@ def test_one_slow_answer(listener: socket.socket, monkeypatch: pytest.MonkeyPatc
 
 def test_many_answers_that_are_each_in_time(listener: socket.socket, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(upnp, "OPEN_TIMEOUT", 10 * PAUSE)
-    monkeypatch.setattr(upnp, "_locations", lambda *_: [f"http://{HOST}:{listener.getsockname()[1]}/"] * (PARTS + 1))
+    monkeypatch.setattr(
+        upnp, "_discover_locations", lambda *_: [f"http://{HOST}:{listener.getsockname()[1]}/"] * (PARTS + 1)
+    )
     listener.settimeout(10 * PAUSE)
 
     def describe_nothing(number: int) -> None:
