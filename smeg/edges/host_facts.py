@@ -77,10 +77,9 @@ def collect_facts(
 def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
     """The interfaces that have these addresses of this host."""
     published = set(addresses)
-    ipv4_interfaces = {each.interface for each in ipv4_addresses() if str(each.address) in published}
-    return tuple(
-        sorted(ipv4_interfaces | {each.interface for each in ipv6_addresses() if str(each.address) in published})
-    )
+    ipv4 = {each.interface for each in ipv4_addresses() if str(each.address) in published}
+    ipv6 = {each.interface for each in ipv6_addresses() if str(each.address) in published}
+    return tuple(sorted(ipv4 | ipv6))
 
 
 def _module_state(name: str) -> str | None:

@@ -37,12 +37,14 @@ def exposed_files(config: Config, config_file: str) -> Iterator[str]:
             files += [(f"a file of {hook}", path) for path in _ABSOLUTE_PATH.findall(words)]
     state_folder = os.path.realpath(config.state_dir)
     for description, file in files:
-        if file and any(
-            Path(normalize(file)).is_relative_to(state_folder) for normalize in (os.path.abspath, os.path.realpath)
-        ):
+        if file and any(Path(path).is_relative_to(state_folder) for path in _absolute_and_real(file)):
             yield f"{description} ({file}) is in the state folder"
         elif file and belongs_to_daemon(Path(file)):
             yield f"{description} ({file}) belongs to the user {NAME}"
+
+
+def _absolute_and_real(file: str) -> tuple[str, str]:
+    return os.path.abspath(file), os.path.realpath(file)
 
 
 def missing_access(config: Config) -> Iterator[str]:

@@ -24,9 +24,8 @@ def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
     try:
         rows = orjson.loads((folder / FILE).read_bytes())["ended"]
         problems = [Problem(str(row["code"]), str(row["message"]), str(row["hint"])) for row in rows]
-        meshes = [
-            EndedMesh(str(row["mesh"]), problem, int(row["at"])) for row, problem in zip(rows, problems, strict=True)
-        ]
+        pairs = zip(rows, problems, strict=True)
+        meshes = [EndedMesh(str(row["mesh"]), problem, int(row["at"])) for row, problem in pairs]
     except (OSError, ValueError, LookupError, TypeError):
         return ()
     return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])

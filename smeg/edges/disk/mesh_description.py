@@ -255,9 +255,7 @@ def _parse_contact(value: object) -> Contact:
     match value:
         case {"curve": curve, "endpoints": list(endpoints), **optional} if len(endpoints) <= MAX_ENDPOINTS:
             found = _parse_endpoint(optional["found"]) if "found" in optional else None
-            return Contact(
-                _decode_bytes(curve, KEY_BYTES), tuple(_parse_endpoint(endpoint) for endpoint in endpoints), found
-            )
+            return Contact(_decode_bytes(curve, KEY_BYTES), tuple(map(_parse_endpoint, endpoints)), found)
     raise ValueError("mesh.json has an invalid contact")
 
 

@@ -264,10 +264,8 @@ def _reachable_rules(
     while pending:
         for rule in rules.get(pending.pop(), ()):
             lines.append(rule.text)
-            new_targets = {
-                full_name(nft_target or iptables_target)
-                for nft_target, iptables_target in _JUMP_TARGET.findall(rule.text)
-            } - visited
+            targets = (in_nft or in_iptables for in_nft, in_iptables in _JUMP_TARGET.findall(rule.text))
+            new_targets = set(map(full_name, targets)) - visited
             visited |= new_targets
             pending += new_targets
     return tuple(lines)

@@ -50,9 +50,8 @@ def has_table(family: str, name: str) -> bool:
 
 def has_chain(table: str, name: str) -> bool:
     """Whether an `inet` table has this chain. Uses netlink, as `nft` may be what has failed. Raises `OSError`."""
-    return _object_exists(
-        _NFT_MSG_GETCHAIN, "inet", text_attribute(_NFTA_TABLE_NAME, table) + text_attribute(_NFTA_CHAIN_NAME, name)
-    )
+    names = text_attribute(_NFTA_TABLE_NAME, table) + text_attribute(_NFTA_CHAIN_NAME, name)
+    return _object_exists(_NFT_MSG_GETCHAIN, "inet", names)
 
 
 def _object_exists(request: int, family: str, names: bytes) -> bool:

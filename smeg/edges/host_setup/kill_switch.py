@@ -68,9 +68,8 @@ def restore_routing(config: Config) -> None:
         facts = replace(facts, sysctls=sysctls.update_baseline(link.name for link in facts.links))
         _, plan = plan_host(HostSettings(exit=exit_setting), (), facts, has_kill_switch=True)
         # Without `src_valid_mark`, a strict `rp_filter` would drop the traffic that the routing rules exempt.
-        sysctl_problem = sysctls.ensure(
-            {name: value for name, value in plan.sysctls.items() if "valid_mark" in name}, ()
-        )
+        mark_sysctls = {name: value for name, value in plan.sysctls.items() if "valid_mark" in name}
+        sysctl_problem = sysctls.ensure(mark_sysctls, permanent=())
         routing_problems = HostRouting(ip).add_exit(plan)
         if first_problem := next(iter(routing_problems), sysctl_problem):
             raise LocalError(first_problem.code, first_problem.message, first_problem.hint)

@@ -80,10 +80,9 @@ class RouteCheck:
             self._layout = layout
         elif schedule.is_due(self._paused_until):
             self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + PAUSE_SECONDS
-            self._recent_results.append(self._check(layout, tunnels))
-            self.problems = [
-                each for each in self._recent_results[-1] if all(each in found for found in self._recent_results)
-            ]
+            latest = self._check(layout, tunnels)
+            self._recent_results.append(latest)
+            self.problems = [each for each in latest if all(each in result for result in self._recent_results)]
 
     def _check(self, layout: Layout, tunnels: TunnelPackets) -> list[Problem]:
         self._lookup_failed = False

@@ -22,7 +22,8 @@ from smeg.errors import LocalError, Problem
 
 MAX_PATH = zmq.IPC_PATH_MAX_LEN
 """In bytes. A longer path does not fit into a socket address."""
-_HUNG_DAEMON_HINT = "allow more time with --timeout; if smeg-node still does not answer, run `smeg-cli service restart`"
+_HUNG_HINT = "allow more time with --timeout; if smeg-node still does not answer, run `smeg-cli service restart`"
+_SLOW_HINT = "see `smeg-cli status`, or allow more time with --timeout"
 _POLL_INTERVAL = 0.5
 """Seconds between liveness checks of the daemon while waiting for a reply."""
 
@@ -62,11 +63,7 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
         while not requester.poll(_poll_timeout_ms(deadline - time.monotonic())):
             if time.monotonic() >= deadline:
                 message = f"smeg-node did not answer {command} within {timeout:g} s, but may still complete it"
-                hint = (
-                    _HUNG_DAEMON_HINT
-                    if command == "status"
-                    else "see `smeg-cli status`, or allow more time with --timeout"
-                )
+                hint = _HUNG_HINT if command == "status" else _SLOW_HINT
                 raise LocalError("timeout", message, hint)
             _check_still_running(path)
         reply = decode_reply(requester.recv())

@@ -80,10 +80,9 @@ def ipv6_disabled(name: str) -> LocalError:
 
 def check_name(name: str) -> None:
     """Raises `LocalError` (`bad-interface-name`) unless the name is valid for both an interface and a file."""
-    has_valid_length = 0 < len(name.encode()) <= MAX_INTERFACE_NAME and name not in (".", "..")
-    if not has_valid_length or any(
-        character in "/:%" or character.isspace() or not character.isprintable() for character in name
-    ):
+    has_valid_length = 0 < len(name.encode()) <= MAX_INTERFACE_NAME
+    has_bad_character = any(each in "/:%" or each.isspace() or not each.isprintable() for each in name)
+    if not has_valid_length or has_bad_character or name in (".", ".."):
         hint = f"at most {MAX_INTERFACE_NAME} bytes, no space, '/', ':' or '%'"
         raise LocalError("bad-interface-name", f"{name!r} cannot name an interface", hint)
 
