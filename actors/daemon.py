@@ -1,7 +1,7 @@
 """Runs the daemon: wires the actors to real sockets, disk and interfaces, starts the Node actor, and handles signals.
 
 SIGINT, SIGTERM and SIGUSR1 shut it down gracefully. They differ in what they leave for the next daemon, so that a
-restart loses no packet (`LEFT_BY_SIGNAL`). A second signal kills it. SIGHUP reopens the log file and reloads the
+restart loses no packet (`LEFTOVERS_BY_SIGNAL`). A second signal kills it. SIGHUP reopens the log file and reloads the
 configuration, and does nothing if there is neither, as when the terminal closes.
 """
 
@@ -46,7 +46,7 @@ from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
 from smeg.messages import Leftovers, Reload, Shutdown
 
-LEFT_BY_SIGNAL = {
+LEFTOVERS_BY_SIGNAL = {
     signal.SIGINT: Leftovers.NOTHING,
     signal.SIGTERM: Leftovers.TUNNELS,
     signal.SIGUSR1: Leftovers.EVERYTHING,
@@ -56,11 +56,11 @@ HANDSHAKE_INTERVAL = 5.0
 """Seconds between two polls of WireGuard."""
 LOCK_TIMEOUT = 2.0
 """Seconds to wait for an earlier daemon to unlock the state folder."""
-END_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
+SHUTDOWN_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
 """Seconds that a graceful shutdown may take in all."""
 
 
-def production(
+def production_environment(
     config: Config,
     runtime: Runtime,
     read_config: Callable[[], Config] | None = None,
@@ -69,7 +69,7 @@ def production(
     """Build the environment with real I/O, as opposed to the simulator's. Raises `LocalError`."""
 
     def for_config(changed: Config) -> ActorEnvironment:
-        environment = production(changed, runtime, read_config, separation)
+        environment = production_environment(changed, runtime, read_config, separation)
         configure_logs(changed.log_level, changed.log_format)
         return environment
 
@@ -103,7 +103,7 @@ def _open_store(config: Config, runtime: Runtime) -> Store:
     except LocalError as error:
         if error.problem.code != "already-running":
             raise
-    wait_until_unlocked(config.state_dir, 0.0, END_TIMEOUT)
+    wait_until_unlocked(config.state_dir, 0.0, SHUTDOWN_TIMEOUT)
     return Store(config.state_dir, runtime.entropy)
 
 
@@ -164,15 +164,15 @@ def serve(
     runtime = ThreadedRuntime()
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
     events = _MainQueue()
-    node = Node(runtime, production(config, runtime, read, separation), events.put, clean_up_only)
+    node = Node(runtime, production_environment(config, runtime, read, separation), events.put, clean_up_only)
     output = OutputFiles()
 
     def stop(number: int, frame: object) -> None:
         # A second signal ends the process at once. So does the alarm, if the shutdown takes too long.
         signal.signal(number, signal.SIG_DFL)
-        signal.alarm(math.ceil(END_TIMEOUT))
+        signal.alarm(math.ceil(SHUTDOWN_TIMEOUT))
         notify(STOPPING)
-        stays = LEFT_BY_SIGNAL[signal.Signals(number)]
+        stays = LEFTOVERS_BY_SIGNAL[signal.Signals(number)]
         if stays is Leftovers.TUNNELS and not os.path.exists(sys.argv[0]):
             # smeg-node has been uninstalled, so it could not remove the tunnels later.
             stays = Leftovers.NOTHING
@@ -182,7 +182,7 @@ def serve(
         _reopen_log(output)
         events.put(Reload())
 
-    for number in LEFT_BY_SIGNAL:
+    for number in LEFTOVERS_BY_SIGNAL:
         signal.signal(number, stop)
     signal.signal(signal.SIGHUP, hang_up)
     if not clean_up_only:
@@ -214,7 +214,7 @@ def run(
         return None
     try:
         if not clean_up:
-            wait_until_unlocked(config.state_dir, LOCK_TIMEOUT, END_TIMEOUT)
+            wait_until_unlocked(config.state_dir, LOCK_TIMEOUT, SHUTDOWN_TIMEOUT)
         return serve(config, read, clean_up, separation)
     except LocalError as error:
         return error.problem

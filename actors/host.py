@@ -46,7 +46,7 @@ from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-STARTUP = 10.0
+STARTUP_SECONDS = 10.0
 """Seconds after the start in which the meshes and their exit nodes may still be unknown."""
 _NO_INTERNET = "its users get no answer from the internet"
 
@@ -69,7 +69,7 @@ class HostActor(Actor):
         self._preemption = {4: RulePreemption(), 6: RulePreemption()}
         self._inherited = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first reconciliation."""
-        self._startup_ends = runtime.now() + STARTUP
+        self._startup_ends = runtime.now() + STARTUP_SECONDS
         self._exit_due_at = self._startup_ends
         """Until then, `status` does not complain that the kill switch has no exit node to send traffic to."""
         self._inputs: object = None

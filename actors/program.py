@@ -18,7 +18,7 @@ from smeg.edges.system.down_marker import down_error, is_daemon_of_machine, is_d
 from smeg.edges.system.late_imports import refuse_replaced_files
 from smeg.edges.system.standard_streams import Program, exit_on_output_error
 from smeg.errors import LocalError, Problem
-from smeg.problems.members import REPLACED_BY_RESTORE, SECOND_DAEMON
+from smeg.problems.members import DUPLICATE_IDENTITY, REPLACED_BY_RESTORE
 
 SWITCH_INTERVAL = 0.001
 """The GIL's switch interval in seconds. The Gossip actor releases the GIL for each ZeroMQ frame, so Python's default of
@@ -86,7 +86,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
         _fail(error.problem)
     sys.setswitchinterval(SWITCH_INTERVAL)
     problem = run(config, file.read_again, clean_up, separation)
-    if problem is not None and problem.code in (REPLACED_BY_RESTORE.code, SECOND_DAEMON.code):
+    if problem is not None and problem.code in (REPLACED_BY_RESTORE.code, DUPLICATE_IDENTITY.code):
         # Another machine has the same keys as this one. The next start makes new keys here.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environ | root_helper.variables_for_exec())
     if problem is not None:

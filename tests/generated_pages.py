@@ -69,7 +69,7 @@ PARTS: dict[str, Callable[[], str]] = {
     "commands.md": _commands,
     "problems.md": _problems,
     "configuration.md": _keys,
-    "metrics.md": families.table,
+    "metrics.md": families.markdown_table,
 }
 
 

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable
 from random import Random
 
-from actors.gossip.catch_ups import CatchUps
+from actors.gossip.catch_ups import FlushBarriers
 from actors.gossip.heartbeats import UdpHeartbeats
 from actors.gossip.link_status import LinkStatus
 from actors.gossip.outbox import Outbox
@@ -89,7 +89,7 @@ class GossipActor(Actor):
         self._unknown_senders = 0
         self._counted_at = self._count_at = 0.0
         self._queue = SendQueue(self._address_book.is_peer)
-        self._catch_ups = CatchUps(self._queue)
+        self._catch_ups = FlushBarriers(self._queue)
         self._heartbeats = UdpHeartbeats(self._address_book)
         self._only_udp_heartbeats = False
         """Whether only UDP heartbeats were sent or received since the last `act`. Then `settle` can skip `act`."""
@@ -254,7 +254,7 @@ class GossipActor(Actor):
         if gone := self._addresses.refresh(now):
             self.transport.addresses_lost(gone, now)
         changes = self._addresses.take_changes()
-        self._addresses.seek_agreement(self.outbox, now)
+        self._addresses.dial_tie_breaker(self.outbox, now)
         return [*self._slept_or_moved(self._interruptions.addresses_read(self._addresses.local), now), *changes]
 
     def _slept_or_moved(self, message: m.SleptOrMoved | None, now: float) -> list[Message]:
@@ -363,7 +363,7 @@ class GossipActor(Actor):
                         out += self._slept_or_moved(self._interruptions.address_reported(curve, address, now), now)
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.take_changes()
-                    self._addresses.seek_agreement(self.outbox, now)
+                    self._addresses.dial_tie_breaker(self.outbox, now)
                 case InboundOpened(curve, rtt):
                     self._links.rtts.measured(curve, rtt)
                 case TcpConnected(curve, rtt):

@@ -24,7 +24,7 @@ class _Barrier(Struct):
     sent_at: float | None = None
 
 
-class CatchUps:
+class FlushBarriers:
     """The actor calls `after_send` and `poll_replies` after each batch, and keeps going while `has_pending`."""
 
     def __init__(self, queue: SendQueue) -> None:

@@ -14,7 +14,7 @@ from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook, ConnectionTarget
 from smeg.schedule import Schedule
 
-HELD_FOR = 5.0
+HOLD_SECONDS = 5.0
 """Seconds for which messages wait for a connection."""
 MAX_HELD_MESSAGES, MAX_HELD_BYTES = 64, 512 * 1024
 """The limits for each receiver."""
@@ -136,7 +136,7 @@ class Outbox:
     def _hold(self, target: ConnectionTarget, message: Outgoing, now: float) -> None:
         self.dial(target.curve, target.endpoints, now)
         if len(self._held) < MAX_HELD_RECEIVERS or target.curve in self._held:
-            self._held.setdefault(target.curve, HeldMessages(target.endpoints, now + HELD_FOR)).add(message)
+            self._held.setdefault(target.curve, HeldMessages(target.endpoints, now + HOLD_SECONDS)).add(message)
         else:
             self.unanswered += 1
 

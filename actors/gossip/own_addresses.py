@@ -17,7 +17,7 @@ from smeg.membership.address_book import AddressBook
 
 REFRESH_EVERY = 30.0
 """Seconds between two readings of this host's own addresses."""
-REFRESH_SOON = 0.3
+DEBOUNCE_SECONDS = 0.3
 """Debounces the kernel's address notifications, in seconds. Often several addresses change together."""
 
 
@@ -40,7 +40,7 @@ class OwnAddresses:
     def check_kernel(self, now: float) -> None:
         """Refresh soon if the kernel reports that an address has changed."""
         if self._watch.take_changed():
-            self.refresh_at = min(self.refresh_at, now + REFRESH_SOON)
+            self.refresh_at = min(self.refresh_at, now + DEBOUNCE_SECONDS)
 
     def refresh(self, now: float) -> set[str]:
         """Read this host's own addresses again. Returns those that are gone."""
@@ -59,7 +59,7 @@ class OwnAddresses:
         self._reported = found
         return [m.AddressesFound(*found)]
 
-    def seek_agreement(self, outbox: Outbox, now: float) -> None:
+    def dial_tie_breaker(self, outbox: Outbox, now: float) -> None:
         """On a peer: dial one more peer if the connected ones disagree about this host's public address."""
         book = self._address_book
         if book.is_client(self._own) is not False or not self.discovery.try_extra_dial(book.curves, self.local):

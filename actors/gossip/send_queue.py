@@ -24,7 +24,7 @@ MAX_MESSAGES_TO_NON_MEMBERS = 1024
 MAX_BYTES_TO_NON_MEMBERS = 16 * 1024 * 1024
 """Non-members have separate limits. The full state of a mesh with thousands of members fits."""
 FEW_RECEIVERS = 32
-SMALLEST_SHARE = 8
+MIN_SHARE_DIVISOR = 8
 """Each class of receivers may use at least 1/8 of a batch. Non-members never get more."""
 
 
@@ -136,7 +136,7 @@ class SendQueue:
     def take(self, size: int) -> list[Outgoing]:
         """Dequeue a batch of about `size` messages, in the order in which they must be sent."""
         taken: dict[_Entry, list[bytes]] = {}
-        share = max(1, size // SMALLEST_SHARE)
+        share = max(1, size // MIN_SHARE_DIVISOR)
         size -= self._take_turns(self._non_members, self._for_non_members, share, taken)
         for turns in (self._peers, self._few, self._broadcast):
             size -= self._take_turns(turns, self._for_members, max(share, size), taken)

@@ -41,7 +41,7 @@ from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.problems.members import REPLACED_BY_RESTORE, SECOND_DAEMON
+from smeg.problems.members import DUPLICATE_IDENTITY, REPLACED_BY_RESTORE
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -111,7 +111,7 @@ class Node(Actor):
             self._start_daemon_actors(schedule)
             out += self._reloading.confirm_overrides()
             if self._is_ready:
-                out += self._reloading.end_pause(schedule)
+                out += self._reloading.end_exit_pause(schedule)
                 self._reloading.expire_exit_off()
                 self._configured_join.act(schedule)
         elif self._stop.advance(now):
@@ -170,7 +170,7 @@ class Node(Actor):
             case m.StateSetAside(folder):
                 # `actors/program.py` starts the daemon again, with new keys.
                 self.runtime.log("warning", "the copied state is set aside, to join as a new member", folder=folder)
-                self._shut_down(SECOND_DAEMON.problem(f"the copied state was moved to {folder}"))
+                self._shut_down(DUPLICATE_IDENTITY.problem(f"the copied state was moved to {folder}"))
             case m.Reload() if self._factory.keys is not None:
                 return self._reloading.reload(None, now)
             case m.Shutdown(m.Leftovers.NOTHING) if self._meshes.ephemeral():
@@ -258,7 +258,7 @@ class Node(Actor):
         if self._is_ready or self._factory.gossip is None or not self._has_control_socket:
             return
         self._is_ready = True
-        self._reloading.warn_of_unused()
+        self._reloading.warn_of_unknown_meshes()
         for entry in self._meshes.values():
             self._meshes.start(entry)
         self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])

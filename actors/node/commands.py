@@ -105,7 +105,7 @@ def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Mess
     entry = context.meshes.get(token.mesh)
     if entry is not None and (entry.is_ending or entry.is_configured_join):
         context.defer(context.request)
-    elif entry is not None and entry.progress is MeshProgress.HAS_WORKED:
+    elif entry is not None and entry.progress is MeshProgress.STARTED:
         return context.to_mesh(mesh=token.mesh)
     else:
         context.meshes.join(token, context.request.request_id)

@@ -27,7 +27,7 @@ from smeg.text_decoding import decode
 READ_INTERVAL_SECONDS = 1.0
 MEMBER_READ_INTERVAL_SECONDS = 60.0
 """A member polls the file too, because it may get the token of another mesh."""
-LONGEST_SILENT_WAIT_SECONDS = 10.0
+MAX_UNANSWERED_WAIT_SECONDS = 10.0
 """The longest wait after an attempt that nobody has answered."""
 LONGEST_WAIT_SECONDS = 120.0
 """The longest wait after any other failure, such as a refusal. Another token is tried at once."""
@@ -108,7 +108,7 @@ class ConfiguredJoin:
         attempt = self._attempt
         if attempt is None:
             return
-        if attempt.progress is MeshProgress.HAS_WORKED:
+        if attempt.progress is MeshProgress.STARTED:
             self._runtime.log("info", "joined", mesh=attempt.stored.name, by=self._source)
             self._attempt = self._failure = self._backoff = None
         elif self._meshes.get(attempt.stored.id) is not attempt:
@@ -123,7 +123,7 @@ class ConfiguredJoin:
             self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, reset_after=10 * LONGEST_WAIT_SECONDS)
         wait = self._backoff.failed(now)
         if problem.code == "no-answer":
-            wait = min(wait, wait * LONGEST_SILENT_WAIT_SECONDS / LONGEST_WAIT_SECONDS + 1.0)
+            wait = min(wait, wait * MAX_UNANSWERED_WAIT_SECONDS / LONGEST_WAIT_SECONDS + 1.0)
         self._failure, self._attempt_at = problem, now + wait
 
     def _read_if_due(self, schedule: Schedule) -> None:

@@ -18,12 +18,12 @@ from smeg.core import Message
 from smeg.errors import Problem, RemoteError
 from smeg.local.identity.duplicate_identity import DuplicateDetector, Pause
 from smeg.local.startup import Keys
-from smeg.problems.members import SECOND_DAEMON
+from smeg.problems.members import DUPLICATE_IDENTITY
 from smeg.schedule import Schedule
 
 NEW_MEMBER_AFTER = 60.0
 """Seconds for which the other daemon must keep answering before this daemon becomes a new member."""
-SET_ASIDE_RETRY = 5.0
+MOVE_ASIDE_RETRY = 5.0
 """Seconds until `SetStateAside` is repeated."""
 
 
@@ -74,7 +74,7 @@ class DuplicateIdentityHandler:
             self._supervisor.retire((ActorKind.GOSSIP, ""), schedule.now)
         has_lasted = pause.answered_at >= pause.since + NEW_MEMBER_AFTER
         if has_lasted and self._may_become_new_member() and schedule.is_due(self._set_aside_at):
-            self._set_aside_at = schedule.now + SET_ASIDE_RETRY
+            self._set_aside_at = schedule.now + MOVE_ASIDE_RETRY
             out.append(m.SetStateAside())
         return out
 
@@ -95,5 +95,5 @@ class DuplicateIdentityHandler:
             "publishes nothing"
         )
         if self._may_become_new_member():
-            return SECOND_DAEMON.problem(message, "joins")
-        return SECOND_DAEMON.problem(message, "admin" if self._has_admin_keys() else "waits")
+            return DUPLICATE_IDENTITY.problem(message, "joins")
+        return DUPLICATE_IDENTITY.problem(message, "admin" if self._has_admin_keys() else "waits")

@@ -81,7 +81,7 @@ class ActorFactory:
                 return environment.control(self._keys)
         return environment.optional[kind].make(self._keys)
 
-    def make_cores(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
+    def make_core_actors(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
         """All actors of a mesh except its WireGuard device actor. These do no I/O."""
         runtime, mesh = self._runtime, stored.id
         yield self._paths(mesh)
@@ -89,7 +89,7 @@ class ActorFactory:
         yield HeartbeatActor(runtime, mesh, self._heartbeat(stored))
         yield MeshActor(runtime, mesh, self._mesh(stored, origin, token))
 
-    def make_device(
+    def make_interface_actor(
         self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED
     ) -> WireGuardDeviceActor:
         """The actor for the mesh's WireGuard interface. `ports`: the UDP ports to try in turn."""

@@ -22,11 +22,11 @@ from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 
 
 class MeshProgress(Enum):
-    FOUNDING = auto()
+    CREATING = auto()
     JOINING = auto()
     SAVED = auto()
     """The mesh was read from disk, and has not been up in this daemon yet."""
-    HAS_WORKED = auto()
+    STARTED = auto()
 
 
 class MeshPhase(Enum):
@@ -78,7 +78,7 @@ _NEXT_PHASE = {
 _WAITING = (MeshPhase.RESTARTING, MeshPhase.PAUSED_UNREADABLE)
 _LOADING = (MeshPhase.LOADING, MeshPhase.PAUSED_LOADING)
 _PAUSED = (MeshPhase.PAUSING, MeshPhase.PAUSED_LOADING, MeshPhase.PAUSED_UNREADABLE, MeshPhase.PAUSED)
-_ORIGINS = {MeshProgress.FOUNDING: Origin.FOUNDED, MeshProgress.JOINING: Origin.JOINED}
+_ORIGINS = {MeshProgress.CREATING: Origin.FOUNDED, MeshProgress.JOINING: Origin.JOINED}
 
 
 class MeshEntry(Struct):

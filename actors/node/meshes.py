@@ -62,7 +62,7 @@ class Meshes(dict[str, MeshEntry]):
         """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
         entry = find_mesh(self.names(), text, self)
         self._check_not_paused()
-        if entry.progress is not MeshProgress.HAS_WORKED or entry.is_ending:
+        if entry.progress is not MeshProgress.STARTED or entry.is_ending:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is starting or stopping", "try again soon")
         if entry.is_restarting:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
@@ -80,7 +80,7 @@ class Meshes(dict[str, MeshEntry]):
         wireguard, wall = new_secret(entropy), self._runtime.wall()
         taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
-        self._add(MeshEntry(stored, MeshProgress.FOUNDING, None, [request_id]))
+        self._add(MeshEntry(stored, MeshProgress.CREATING, None, [request_id]))
 
     def join(self, token: Token, *request_ids: int) -> MeshEntry:
         """Start the mesh of a token. Raises `LocalError`."""
@@ -112,7 +112,7 @@ class Meshes(dict[str, MeshEntry]):
     def start(self, entry: MeshEntry) -> None:
         entry.started_cleanup_actor = False
         self._start_device(entry)
-        for actor in self._factory.make_cores(entry.stored, entry.origin, entry.token):
+        for actor in self._factory.make_core_actors(entry.stored, entry.origin, entry.token):
             self._supervisor.start(actor)
         # The actors have the documents now, and a large mesh has many. They are read again for the next start.
         entry.stored = replace(entry.stored, documents=())
@@ -123,7 +123,7 @@ class Meshes(dict[str, MeshEntry]):
         ports = self._ports_to_try(entry.stored)
         # Another mesh may start before this interface has its port. That mesh must try a different one.
         entry.port = ports[0]
-        self._supervisor.start(self._factory.make_device(entry.stored, ports, entry.origin))
+        self._supervisor.start(self._factory.make_interface_actor(entry.stored, ports, entry.origin))
 
     def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
         """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""
@@ -141,11 +141,11 @@ class Meshes(dict[str, MeshEntry]):
     def started(self, started: m.MeshStarted) -> list[Message]:
         """Mark the mesh as up, and answer the request that has created or joined it."""
         entry = self.get(started.mesh)
-        if entry is None or entry.is_ending or entry.progress is MeshProgress.HAS_WORKED:
+        if entry is None or entry.is_ending or entry.progress is MeshProgress.STARTED:
             return []
         if entry.origin is not Origin.RESUMED:
             self._problems.clear_ended_meshes()
-        entry.progress, entry.token, entry.is_ephemeral = MeshProgress.HAS_WORKED, None, started.ephemeral
+        entry.progress, entry.token, entry.is_ephemeral = MeshProgress.STARTED, None, started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
         return entry.answer_requests(
             JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
@@ -190,7 +190,7 @@ class Meshes(dict[str, MeshEntry]):
         if not entry.advance(MeshEvent.LOADED):
             return
         entry.stored = stored
-        if entry.progress is not MeshProgress.HAS_WORKED:
+        if entry.progress is not MeshProgress.STARTED:
             entry.progress = MeshProgress.SAVED
         if self.pause_reason is None:
             entry.advance(MeshEvent.RESUME)

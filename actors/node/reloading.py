@@ -129,7 +129,7 @@ class ReloadHandler:
             return [m.Reply(request.request_id, request.result) for request in requests]
         return [reply for request in requests for reply in self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
 
-    def end_pause(self, schedule: Schedule) -> list[Message]:
+    def end_exit_pause(self, schedule: Schedule) -> list[Message]:
         """Use the exit node again if the time of `exit off --for` is over."""
         config = self._factory.config
         if not config.exit.paused_until:
@@ -160,7 +160,7 @@ class ReloadHandler:
         except LocalError as error:
             self._runtime.log("warning", "the exit node setting was not saved", problem=str(error.problem))
 
-    def warn_of_unused(self) -> None:
+    def warn_of_unknown_meshes(self) -> None:
         """Warn of settings for meshes that this node is not in. The name may be misspelt."""
         for name in unmatched_keys(self._factory.config.routes.meshes, self._meshes.names()):
             text = "the configuration has settings for a mesh that this node is not in"
@@ -192,7 +192,7 @@ class ReloadHandler:
         self._factory.environment = environment
         changed, restart = (" ".join(keys) or "nothing" for keys in (change.at_once, change.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
-        self.warn_of_unused()
+        self.warn_of_unknown_meshes()
         outdated = outdated_actors(before, environment)
         if ActorKind.DNS in outdated and not (config.dns_address and config.dns_resolved):
             self._supervisor.tell((ActorKind.DNS, ""), m.ResolvedTurnedOff())

@@ -41,7 +41,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
 that the last messages of the others are still sent and saved."""
 LEAVE_TIMEOUT_SECONDS = 3.0
 """How long an ephemeral member may take to leave its meshes, before the first stage."""
-HOLD_TUNNELS = frozenset({ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS})
+TUNNEL_OWNERS = frozenset({ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS})
 """A stage with one of these actors gets no `Release` if the tunnels stay for the next daemon."""
 
 
@@ -82,7 +82,7 @@ class StagedStop:
     def _releases(self, kinds: tuple[ActorKind, ...]) -> bool:
         """Whether the actors of this stage remove their external state."""
         if self.stays is m.Leftovers.TUNNELS:
-            return HOLD_TUNNELS.isdisjoint(kinds)
+            return TUNNEL_OWNERS.isdisjoint(kinds)
         return self.stays is m.Leftovers.NOTHING
 
     def _slots(self, kinds: tuple[ActorKind, ...]) -> list[Slot]:

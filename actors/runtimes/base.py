@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from actors.runtimes.address import ActorKind, Address
 from actors.runtimes.inbox_turn import InboxTurn
 from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import STATES, UNCOMPARED, ActorRegistry, StateKey, state_key
+from actors.runtimes.wiring import ALWAYS_SENT_STATES, STATES, ActorRegistry, StateKey, state_key
 from smeg.core import Core, Message
 from smeg.errors import Problem, SmegError
 from smeg.messages import ActorFailed, ActorStopped, MeshStopped, ProblemsChanged, Release, Reply, Stop
@@ -122,7 +122,7 @@ class Actor(Scheduled):
         for message in messages:
             if type(message) in STATES:
                 key = state_key(message)
-                if type(message) not in UNCOMPARED and message == self._states.get(key):
+                if type(message) not in ALWAYS_SENT_STATES and message == self._states.get(key):
                     continue
                 self._states[key] = message
             elif type(message) is Reply:

@@ -17,11 +17,11 @@ from smeg.replacing import replace
 
 GOSSIP_TYPES = frozenset(get_args(Gossip))
 MAX_BYTES = 32 * 1024 * 1024
-MESSAGE_BYTES = 1600
+OVERHEAD_BYTES = 1600
 """The overhead charged for each message, and for each heartbeat in a batch. About 20,000 small messages fit."""
 MAX_JOIN_BYTES = 1024 * 1024
 """A separate budget for the join requests of non-members. It is enough for about 250 requests."""
-BYTES_AFTER_CLEARING = MAX_BYTES * 3 // 4
+LOW_WATERMARK_BYTES = MAX_BYTES * 3 // 4
 
 
 class WaitingGossip:
@@ -62,7 +62,7 @@ class WaitingGossip:
         dropped = self._drop_superseded_liveness(messages)
         candidates = [index for index, message in _newest_first(messages) if index not in dropped]
         for index in sorted(candidates, key=lambda index: priority_of(messages[index])):
-            if self._bytes <= BYTES_AFTER_CLEARING:
+            if self._bytes <= LOW_WATERMARK_BYTES:
                 break
             self.release(messages[index])
             dropped.add(index)
@@ -99,7 +99,7 @@ def _is_join(message: Gossip) -> bool:
 
 
 def _size(message: Gossip) -> int:
-    return len(message.payload) + MESSAGE_BYTES * (
+    return len(message.payload) + OVERHEAD_BYTES * (
         len(message.senders) if isinstance(message, m.HeartbeatsReceived) else 1
     )
 

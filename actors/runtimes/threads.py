@@ -3,8 +3,9 @@
 Pykka gives each actor a thread (`ActorThread`). The thread waits in one `epoll` for the actor's messages, sockets and
 deadline, and turns the last two into `Readable` and `Tick`.
 
-Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `HELPERS` run it
-inline, on their own thread, for a few messages. A lock keeps two threads from running one actor at the same time.
+Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `INLINE_RUNNERS`
+run it inline, on their own thread, for a few messages. A lock keeps two threads from running one actor at the same
+time.
 """
 
 from __future__ import annotations
@@ -27,10 +28,10 @@ from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
 
 MAX_WAIT = 3600.0  # seconds
-HELPERS = frozenset({ActorKind.HEARTBEAT, ActorKind.PATHS})
+INLINE_RUNNERS = frozenset({ActorKind.HEARTBEAT, ActorKind.PATHS})
 """These actors never block, so they can defer waking the Gossip actor until they have handled their own messages. If it
 hangs on their thread, nothing more is lost, because they cannot work without it."""
-MAX_HELPED_MESSAGES = 4
+MAX_INLINE_MESSAGES = 4
 """If more messages wait for Gossip, its own thread handles them."""
 
 
@@ -120,7 +121,7 @@ class ThreadInbox:
     def run(self) -> None:
         """Run the actor on this thread until it has ended."""
         assert self._wake_up is not None, "the inbox is open"
-        _this_thread.is_helper = self._actor.kind in HELPERS
+        _this_thread.is_helper = self._actor.kind in INLINE_RUNNERS
         while self.alive:
             ready = self._wait()
             with self._running:
@@ -136,7 +137,7 @@ class ThreadInbox:
 
     def run_inline(self) -> None:
         """Run the actor on the calling thread if it is idle and has little to do. Leave the rest to its own thread."""
-        if self.waiting <= MAX_HELPED_MESSAGES and self._running.acquire(blocking=False):
+        if self.waiting <= MAX_INLINE_MESSAGES and self._running.acquire(blocking=False):
             try:
                 self._handle_waiting()
             finally:

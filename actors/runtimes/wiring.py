@@ -304,7 +304,7 @@ STATES = frozenset(
 )
 """State messages, which describe something completely. An actor may emit one as often as it likes: it is sent only if
 it has changed, and is replayed to a restarted receiver. No inbox drops one (`inbox.py`)."""
-UNCOMPARED = frozenset(
+ALWAYS_SENT_STATES = frozenset(
     {
         *(m.MembersChanged, m.FactsChanged, m.InterfaceApplied),
         *(m.InterfaceReady, m.PathsChanged, m.CatchUp),

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from math import ceil
 
 from actors.gossip.actor import LIMITS
-from actors.gossip.catch_ups import CatchUps
+from actors.gossip.catch_ups import FlushBarriers
 from actors.gossip.send_queue import SendQueue
 from actors.runtimes.runtime import Runtime
 from scenarios.simulated import costs
@@ -88,7 +88,7 @@ class QueueingGossip(SimulatedGossip):
         self._batch = ceil(LIMITS.batch * size)
         self._is_readable_waiting = False
         self._queue = SendQueue(self._address_book.is_peer)
-        self._catch_ups = CatchUps(self._queue)
+        self._catch_ups = FlushBarriers(self._queue)
         self._last_arrivals: dict[bytes, float] = {}
         """When each connection last received data."""
         self._connected: set[bytes] = set()

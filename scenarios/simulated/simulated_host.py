@@ -9,7 +9,7 @@ from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 from typing import Any
 
-from actors.gossip.own_addresses import REFRESH_SOON
+from actors.gossip.own_addresses import DEBOUNCE_SECONDS
 from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind, Addressable
@@ -236,7 +236,7 @@ class SimulatedHost(Host):
             site = self.internet.sites[self.name]
             site.addresses = (self.address, *(one for one in site.addresses if ":" in one))
         self.world.network.move(self.station, *self.addresses)
-        at = self.world.runtime.time + self._runtime.random("moves").uniform(0.0, REFRESH_SOON)
+        at = self.world.runtime.time + self._runtime.random("moves").uniform(0.0, DEBOUNCE_SECONDS)
         self.world.runtime.at(at, self._find_address)
 
     def _find_address(self) -> None:

@@ -37,7 +37,7 @@ from smeg.membership.document_store import DocumentStore
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.tunnels.interface import InterfaceState
-from smeg.problems.members import SECOND_DAEMON
+from smeg.problems.members import DUPLICATE_IDENTITY
 
 WARM_UP = 12.0
 """The minimum seconds from the start of the daemons until they are idle."""
@@ -224,7 +224,7 @@ class SimulatedTestbed:
                 codes = {problem.code for problem in problems}
                 if source == ActorKind.NODE:
                     # The other cases count the other problems of Node.
-                    codes &= {SECOND_DAEMON.code}
+                    codes &= {DUPLICATE_IDENTITY.code}
                 for code in sorted(codes - self._problem_codes.get((host.name, mesh, source), set())):
                     self._observer.report_problem(host.name, code)
                 self._problem_codes[host.name, mesh, source] = codes

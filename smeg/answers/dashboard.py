@@ -15,7 +15,7 @@ from smeg import __version__
 from smeg import messages as m
 from smeg.answers.access.rules import RulesReport
 from smeg.answers.events.journal import MAX_EVENTS, Event, Journal
-from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_offers
+from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_advertisements
 from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Readings, metrics_page
 from smeg.answers.names.dns_names import DnsNames, refresh_dns_names
 from smeg.answers.names.dns_records import NameServices, NamesReport
@@ -24,7 +24,7 @@ from smeg.answers.paths.isolation import isolation_problems, with_dialled_endpoi
 from smeg.answers.paths.path_reports import affects_paths
 from smeg.answers.paths.plan_reports import describe_interface, pending_operations
 from smeg.answers.routes.exits import exit_status
-from smeg.answers.routes.forecast import forecast
+from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.routes.withheld_offers import with_withdrawal_reasons, withheld_notes
 from smeg.answers.shared.lookup import Lookup
@@ -222,7 +222,7 @@ class Dashboard:
         return Lookup({view.id: view for view in self.matching(mesh)}, self._external_domains, self.zone, wall)
 
     def route_reports(self, wall: int) -> RouteReports:
-        dry_run = forecast(self.node, self._effective_policy(), self.meshes, (), wall)
+        dry_run = forecast_routes(self.node, self._effective_policy(), self.meshes, (), wall)
         return RouteReports(self.node, self.meshes, dry_run, wall)
 
     def _effective_policy(self) -> RoutePolicy:
@@ -247,7 +247,7 @@ class Dashboard:
         view, failed = self.find(text), self._find_other_nodes(without)
         routes = view.routes
         if failed:
-            routes = forecast(self.node, self._effective_policy(), self.meshes, failed, wall).routes.get(view.id)
+            routes = forecast_routes(self.node, self._effective_policy(), self.meshes, failed, wall).routes.get(view.id)
         return describe_interface(view, pending_operations(view, self.node, routes, failed, self._keepalive))
 
     def _find_other_nodes(self, names: Collection[str]) -> frozenset[NodeKey]:
@@ -277,7 +277,7 @@ class Dashboard:
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
             "long_names": fqdn_only,  # Members that resolve only by their FQDNs.
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
-            "offers": own_offers(self.meshes.values(), self.node, self.policy),
+            "offers": own_advertisements(self.meshes.values(), self.node, self.policy),
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
         }
         if self._dns is not None:

@@ -14,7 +14,7 @@ from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 
 
-def details(dashboard: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
+def describe_host_or_record(dashboard: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
     """Describe the member, device or DNS record that `text` names, or this node if it is None. A DNS record goes into
     the JSON field `given_name`. `now` is monotonic seconds, `wall` is Unix time. Raises `LocalError`."""
     lookup = dashboard.lookup(wall, mesh or "")

@@ -11,12 +11,12 @@ from typing import Any
 from msgspec import Struct
 
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.details import details
+from smeg.answers.details import describe_host_or_record
 from smeg.answers.members.device_files import DeviceFiles
 from smeg.answers.members.rows import device_rows
 from smeg.answers.routes.exits import exit_list
 from smeg.answers.routes.shares import share_list
-from smeg.answers.status.convergence import convergence
+from smeg.answers.status.convergence import check_convergence
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.details import SHOW, Details, ShowRequest
@@ -35,15 +35,15 @@ class Query(Struct, frozen=True):
     """Unix time."""
 
 
-Function = Callable[[Query, A], R]
-QUERIES: dict[Command[Any, Any], Function[Any, Any]] = {}
+QueryHandler = Callable[[Query, A], R]
+QUERIES: dict[Command[Any, Any], QueryHandler[Any, Any]] = {}
 PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 
-def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]]:
+def handles(command: Command[A, R]) -> Callable[[QueryHandler[A, R]], QueryHandler[A, R]]:
     """Register the handler of a command. It gets the validated arguments."""
 
-    def register(function: Function[A, R]) -> Function[A, R]:
+    def register(function: QueryHandler[A, R]) -> QueryHandler[A, R]:
         QUERIES[command] = function
         return function
 
@@ -60,89 +60,89 @@ def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]],
     return register
 
 
-@answers(node.STATUS)
+@handles(node.STATUS)
 def _status(query: Query, arguments: InAnyMesh) -> node.Status:
     return query.dashboard.status(arguments.get("mesh"), query.now)
 
 
-@answers(node.EVENTS)
+@handles(node.EVENTS)
 def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
     mesh, run = arguments.get("mesh"), arguments.get("run")
     return query.dashboard.events(mesh, run, arguments.get("since"), arguments.get("last"))
 
 
-@answers(meshes.LIST_MESHES)
+@handles(meshes.LIST_MESHES)
 def _list_meshes(query: Query, arguments: NoArguments) -> meshes.MeshList:
     return query.dashboard.list_meshes()
 
 
-@answers(meshes.CONVERGE)
+@handles(meshes.CONVERGE)
 def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
-    return convergence(query.dashboard.find(arguments["mesh"]), query.dashboard.node)
+    return check_convergence(query.dashboard.find(arguments["mesh"]), query.dashboard.node)
 
 
-@answers(members.MEMBERS)
+@handles(members.MEMBERS)
 def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
     return query.dashboard.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
 
 
-@answers(SHOW)
+@handles(SHOW)
 def _show(query: Query, arguments: ShowRequest) -> Details:
-    return details(query.dashboard, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
+    return describe_host_or_record(query.dashboard, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
 
 
-@answers(devices.LIST_DEVICES)
+@handles(devices.LIST_DEVICES)
 def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
     dashboard, view = query.dashboard, query.dashboard.find(arguments["mesh"])
     rows = device_rows(view, dashboard.node, query.wall, dashboard.zone, dashboard.dns_names())
     return {"mesh": view.reference, "devices": rows}
 
 
-@answers(devices.DEVICE_TEMPLATE)
+@handles(devices.DEVICE_TEMPLATE)
 def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
     return DeviceFiles(query.dashboard.find(arguments["mesh"]), query.dashboard.node, query.dashboard.zone).template()
 
 
-@answers(exits.EXITS)
+@handles(exits.EXITS)
 def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
     return exit_list(query.dashboard.meshes.values(), query.dashboard.node, query.dashboard.policy)
 
 
-@answers(shares.SHARES)
+@handles(shares.SHARES)
 def _shares(query: Query, arguments: shares.SharesRequest) -> shares.ShareList:
     dashboard = query.dashboard
     return share_list(dashboard.meshes.values(), dashboard.node, dashboard.policy, arguments.get("networks", ()))
 
 
-@answers(names.LIST_NAMES)
+@handles(names.LIST_NAMES)
 def _list_names(query: Query, arguments: InMesh) -> names.NameList:
     return query.dashboard.names(query.dashboard.find(arguments["mesh"])).listed()
 
 
-@answers(routes.ROUTES)
+@handles(routes.ROUTES)
 def _routes(query: Query, arguments: InAnyMesh) -> routes.RouteList:
     mesh = arguments.get("mesh")
     return query.dashboard.route_reports(query.wall).routes(query.dashboard.find(mesh) if mesh else None)
 
 
-@answers(routes.PLAN)
+@handles(routes.PLAN)
 def _plan(query: Query, arguments: routes.PlanRequest) -> routes.InterfacePlan:
     return query.dashboard.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
 
 
-@answers(routes.WHY)
+@handles(routes.WHY)
 def _why(query: Query, arguments: routes.TraceRequest) -> routes.Trace:
     return query.dashboard.why(arguments["destination"], query.wall, query.now)
 
 
-@answers(rules.RULES)
+@handles(rules.RULES)
 def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
     view = query.dashboard.find(arguments["mesh"])
     view.facts.settings.check_rules_known(view.name)
     return query.dashboard.rules(view.id, query.wall).show()
 
 
-@answers(rules.RULES_CHECK)
+@handles(rules.RULES_CHECK)
 def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.CheckedRules:
     client, server, port = arguments.get("client"), arguments.get("server"), arguments.get("port")
     try:
@@ -152,7 +152,7 @@ def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.Chec
     return query.dashboard.rules(arguments["mesh"], query.wall).check(arguments["text"], connection)
 
 
-@answers(rules.ALLOWED)
+@handles(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     """Whether the access rules allow a connection. The first mesh that knows both ends gives the verdict. A bridge has
     an address in each of its meshes, so a note is added if another mesh decides differently."""

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from smeg.answers.status.convergence import convergence
+from smeg.answers.status.convergence import check_convergence
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
@@ -58,7 +58,7 @@ def knows(self: Dashboard, mesh: str) -> bool:
 
 def converge(self: Dashboard, text: str) -> Mapping[str, object]:
     """The response to the command `converge`. Raises `LocalError`."""
-    return convergence(self.find(text), self.node)
+    return check_convergence(self.find(text), self.node)
 
 
 def routes(self: Dashboard, text: str | None, wall: int) -> Mapping[str, object]:

@@ -66,7 +66,7 @@ def collect_facts(
         link=_default_link(),
         addresses=addresses,
         links=_interfaces_with(addresses),
-        rules_removed=_networkd_removes_rules(),
+        networkd_removes_rules=_networkd_removes_rules(),
         lookup_errors=_lookup_errors([*own_hosts, *names]),
         resolver_error=resolver_error,
         daemon=daemon,

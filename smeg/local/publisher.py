@@ -28,7 +28,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.name_conflicts import NameConflictCheck
 from smeg.membership.reused_counters import COUNTER_SKIP
-from smeg.problems.members import SECOND_DAEMON
+from smeg.problems.members import DUPLICATE_IDENTITY
 from smeg.schedule import Schedule
 
 RECORD_INTERVAL = 1.0
@@ -191,4 +191,4 @@ class ConflictBackoff:
         if self._last_conflict_at is None or not self.is_past_startup(self._last_conflict_at):
             return []
         message = f"another daemon publishes documents in {self._name} with the keys of this node"
-        return [SECOND_DAEMON.problem(message)]
+        return [DUPLICATE_IDENTITY.problem(message)]

@@ -80,7 +80,7 @@ TOKEN_USES_EXCEEDED = ProblemKind(
     "More nodes have joined with a token than the token allows. Only admins show this problem.",
     "remove each with `smeg-cli evict {mesh} {node}`, then invite those that belong to the mesh again",
 )
-SECOND_DAEMON = ProblemKind(
+DUPLICATE_IDENTITY = ProblemKind(
     "second-daemon",
     Severity.PROBLEM,
     "Another daemon runs with the keys of the node.",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from smeg.answers.shared.wording import naming_admins
+from smeg.answers.shared.wording import with_admin_names
 from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.details import SHOW
@@ -47,7 +47,7 @@ def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
     """Insert the names of the mesh's admins into a hint, if the daemon reports them."""
     with suppress(SmegError):
         for row in ask(STATUS({"mesh": mesh})).get("meshes", ()):
-            return naming_admins(hint, row.get("admins", ()))
+            return with_admin_names(hint, row.get("admins", ()))
     return hint
 
 

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from actors.gossip import send_queue
-from actors.gossip.catch_ups import CatchUps
+from actors.gossip.catch_ups import FlushBarriers
 from actors.gossip.send_queue import SendQueue
 from smeg import messages as m
 from smeg.wire import PayloadKind, pack
@@ -81,7 +81,7 @@ def test_the_crowd_and_strangers_have_their_share_however_much_else_waits(queue)
         queue.put(m.SendNonMember(MESH, m.Channel.WELCOME, client, b"Y"))
     for _ in range(5):
         payloads = [payload for _, payload in copies(queue.take(SLICE))]
-        assert payloads.count(beat(1)) == payloads.count(b"Y") == SLICE // send_queue.SMALLEST_SHARE
+        assert payloads.count(beat(1)) == payloads.count(b"Y") == SLICE // send_queue.MIN_SHARE_DIVISOR
 
 
 @pytest.mark.parametrize(("limit", "size"), [("MAX_MESSAGES", 1), ("MAX_BYTES", 10_000)])
@@ -112,7 +112,7 @@ def test_answers_to_strangers_take_no_room_from_members_and_none_from_an_evictio
 
 
 def test_a_node_that_is_always_late_catches_up_when_it_has_sent_and_then_read_each_connection(queue) -> None:
-    catch_ups, connections, reached, read_since = CatchUps(queue), 100, set(), 0
+    catch_ups, connections, reached, read_since = FlushBarriers(queue), 100, set(), 0
     queue.put(m.Spread(MESH, HEARTBEAT, CLIENTS, beat(0)))
     catch_ups.heard(MESH, PEER, 1.0)
     catch_ups.ask(m.CatchUp(MESH, 2.0))
@@ -129,7 +129,7 @@ def test_a_node_that_is_always_late_catches_up_when_it_has_sent_and_then_read_ea
 
 
 def test_empty_sockets_end_the_wait_only_after_the_sending(queue) -> None:
-    catch_ups = CatchUps(queue)
+    catch_ups = FlushBarriers(queue)
     queue.put(m.SendMember(MESH, HEARTBEAT, PEER, b"?"))
     for member in (PEER, b"gone"):
         catch_ups.heard(MESH, member, 1.0)

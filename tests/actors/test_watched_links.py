@@ -12,7 +12,7 @@ from contextlib import closing
 
 import pytest
 
-from actors.gossip.outbox import HELD_FOR
+from actors.gossip.outbox import HOLD_SECONDS
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import x25519_public
@@ -180,9 +180,9 @@ def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(proce
     processes.black_hole(port)
     assert wakes_after(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"beat"), now) == now + 0.5
     wakeups = [now + 0.5]
-    while wakeups[-1] < now + HELD_FOR:
+    while wakeups[-1] < now + HOLD_SECONDS:
         assert actor.outbox.unanswered == 0
         wakeups.append(wakes_after(m.Tick(), wakeups[-1]))
         assert wakeups[-1] > wakeups[-2]
     wakes_after(m.Tick(), wakeups[-1])
-    assert (wakeups[-1], actor.outbox.unanswered) == (now + HELD_FOR, 1)
+    assert (wakeups[-1], actor.outbox.unanswered) == (now + HOLD_SECONDS, 1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from smeg import messages as m
-from smeg.answers.routes.forecast import forecast
+from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.why.trace import Tracer
@@ -38,7 +38,7 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
 def reports(world: Meshes, label: str, policy: RoutePolicy = PLAIN) -> RouteReports:
     daemon = world.daemons[label]
     known = views(world, daemon)
-    return RouteReports(daemon.key, known, forecast(daemon.key, policy, known, (), WALL), WALL)
+    return RouteReports(daemon.key, known, forecast_routes(daemon.key, policy, known, (), WALL), WALL)
 
 
 def why(world: Meshes, label: str, destination: str, policy: RoutePolicy = PLAIN) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import __version__
-from smeg.answers.doctor.checks import CHECKS, OVERHEAD, DaemonFacts, Facts, Finding, State, findings
+from smeg.answers.doctor.checks import CHECKS, WIREGUARD_OVERHEAD, DaemonFacts, Facts, Finding, State, findings
 from smeg.answers.doctor.findings import Firewall, MeshPortTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
@@ -186,7 +186,7 @@ def test_a_network_that_takes_much_larger_packets_is_pointed_out(link: int, text
     (finding,) = [one for one in findings(replace(WELL, link=("eth0", link)), config(text)) if one.topic == "mtu"]
     assert finding.state is State.GOOD
     assert finding.message.partition("; ")[2].partition("` raises")[0].strip("`") == larger
-    assert not larger or config(larger).mtu + OVERHEAD <= link
+    assert not larger or config(larger).mtu + WIREGUARD_OVERHEAD <= link
 
 
 def firewall(changes: dict[str, Any]) -> list[Finding]:

@@ -14,14 +14,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
-from smeg.answers.status.convergence import convergence
+from smeg.answers.status.convergence import check_convergence
 from smeg.steps.pings import parse_ping_summary
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.typed import typed
 
 
 def converge(host: Host) -> dict[str, Any]:
-    return convergence(host.dashboard.find("demo"), host.key)
+    return check_convergence(host.dashboard.find("demo"), host.key)
 
 
 def formed(seed: int, hosts: int) -> World:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg import messages as m
-from smeg.answers.details import details
+from smeg.answers.details import describe_host_or_record
 from tests.answers.fed_dashboard import HOME, OTHERS, WALL, FedDashboard
 
 FOUND = {"home.smeg": m.CheckResult.FOUND}
@@ -21,7 +21,7 @@ def fed_with(checks):
 def shown(fed):
     board, other = fed.dashboard, OTHERS[0].label
     (row,) = (row for row in board.members(HOME.id)["members"] if row["name"] == other)
-    rows = row, details(board, other, None, 0.0, WALL)["member"], board.why(other, WALL)
+    rows = row, describe_host_or_record(board, other, None, 0.0, WALL)["member"], board.why(other, WALL)
     return {each.get("dns_name") for each in rows}
 
 

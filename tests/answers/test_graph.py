@@ -88,7 +88,7 @@ def test_exits_and_advertised_prefixes_are_drawn_but_unused_routes_are_not() -> 
     routes = [way("::/0", ["paris"], ["the-bridge"]), way("2001:db8::/48", ["paris"], ["the-bridge"], "standby")]
     graph = drawn([*routes, way("fd09::/64", ["paris", "far"], ["the-bridge"], "longer")])
     assert graph.nodes["node bridge"].marks == ("exit",)
-    assert links(graph, EdgeKind.ADVERTISEMENTS) >= {
+    assert links(graph, EdgeKind.ADVERTISES) >= {
         ("node bridge", "behind ::/0"),
         ("node bridge", "behind 2001:db8::/48"),
     }
@@ -96,7 +96,7 @@ def test_exits_and_advertised_prefixes_are_drawn_but_unused_routes_are_not() -> 
 
 
 def test_services_are_drawn_at_their_member() -> None:
-    assert ("node two", "service web tcp/80 node two") in links(drawn([]), EdgeKind.ADVERTISEMENTS)
+    assert ("node two", "service web tcp/80 node two") in links(drawn([]), EdgeKind.ADVERTISES)
     assert "web tcp/80" in dot(drawn([]))
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from scenarios.simulated.simulation import Host
-from smeg.answers.details import details
+from smeg.answers.details import describe_host_or_record
 from smeg.answers.queries import QUERIES, Query
 from smeg.cli.monitoring.details import show_details
 from smeg.commands.rules import ALLOWED
@@ -30,7 +30,7 @@ def hosts() -> list[Host]:
 
 
 def show(host: Host, text: str | None) -> Any:
-    return details(host.dashboard, text, None, 0.0, host.runtime.wall())
+    return describe_host_or_record(host.dashboard, text, None, 0.0, host.runtime.wall())
 
 
 @pytest.mark.parametrize("name", ["wiki", "Wiki.demo.smeg.", "any.apps.demo.smeg"])

@@ -22,8 +22,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.metrics.exposition import Family, Histogram, exposition
-from smeg.answers.metrics.families import DROPPED, FAMILIES, ProcessUsage, QueueStats
+from smeg.answers.metrics.exposition import Family, Histogram, format_family
+from smeg.answers.metrics.families import DROP_REASONS, FAMILIES, ProcessUsage, QueueStats
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST_BYTES, MetricsServer
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
@@ -65,7 +65,7 @@ def page_of(dashboard: Dashboard) -> Samples:
 @QUICK
 @given(st.text(), st.floats(allow_nan=False), st.text())
 def test_the_parser_reads_back_any_label_and_help_text(label: str, value: float, meaning: str) -> None:
-    text = exposition(Family("some_thing", "gauge", meaning, labels=("which",)), {label: value})
+    text = format_family(Family("some_thing", "gauge", meaning, labels=("which",)), {label: value})
     (family,) = text_string_to_metric_families(text)
     (sample,) = family.samples
     assert sample.labels == {"which": label}
@@ -78,7 +78,7 @@ def test_a_histogram_counts_the_values_up_to_each_bound(observed: list[float]) -
     histogram = Histogram((1, 2.5, 50))
     for each in observed:
         histogram.observe(each)
-    samples = read(exposition(Family("took_seconds", "histogram", "It.", "seconds", ("mesh",)), {"home": histogram}))
+    samples = read(format_family(Family("took_seconds", "histogram", "It.", "seconds", ("mesh",)), {"home": histogram}))
     for bound, text in ((1.0, "1"), (2.5, "2.5"), (50.0, "50"), (float("inf"), "+Inf")):
         below = sum(1 for each in observed if each <= bound)
         assert values(samples, "took_seconds_bucket", le=text) == [below]
@@ -154,7 +154,7 @@ def test_every_reason_to_drop_a_message_is_counted_from_the_start() -> None:
     sources = (Path(__file__).parents[2] / "smeg" / "edges" / "gossip").glob("*.py")
     reasons = {code for file in sources for code in re.findall(r'RemoteError\("([a-z-]+)"', file.read_text())}
     assert reasons
-    assert reasons <= set(DROPPED)
+    assert reasons <= set(DROP_REASONS)
 
 
 def test_a_page_does_not_grow_with_the_mesh() -> None:

@@ -9,7 +9,7 @@ import pytest
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.shared.path_history import ABSENT_SECONDS
-from smeg.answers.status.offline_members import CATCHING_UP_SECONDS
+from smeg.answers.status.offline_members import RESUME_GRACE_SECONDS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.profile import NodeProfile, Service
 from smeg.documents.records import OwnRecord
@@ -92,7 +92,7 @@ def test_a_laptop_that_has_just_woken_does_not_know_yet_who_is_absent() -> None:
     board = household("alice")
     board.update(m.SleptOrMoved(has_slept=True, has_moved=False))
     assert said(board, pruned=["server"]) == []
-    assert [note["code"] for note in board.status(None, CATCHING_UP_SECONDS)["notes"]] == ["not-alive"]
+    assert [note["code"] for note in board.status(None, RESUME_GRACE_SECONDS)["notes"]] == ["not-alive"]
 
 
 @pytest.mark.parametrize("pruned", [["server"], ["server", "nas", "bob"]])

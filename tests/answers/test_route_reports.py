@@ -8,9 +8,9 @@ from ipaddress import IPv4Network, IPv6Network
 import pytest
 
 from smeg import messages as m
-from smeg.answers.members.rows import own_offers
+from smeg.answers.members.rows import own_advertisements
 from smeg.answers.routes.exits import exit_status
-from smeg.answers.routes.forecast import forecast
+from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.why.trace import Tracer
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError
@@ -232,7 +232,9 @@ def test_a_forecast_without_a_bridge_shows_its_replacement() -> None:
     world.settle()
     one = world.daemons["one"]
     mesh = world["a"].id
-    routes = forecast(one.key, RoutePolicy(), views(world, one), {world.daemons["ab"].key}, WALL).routes[mesh].routes
+    routes = (
+        forecast_routes(one.key, RoutePolicy(), views(world, one), {world.daemons["ab"].key}, WALL).routes[mesh].routes
+    )
     assert {route.via for route in routes} == {second.key}
 
 
@@ -257,5 +259,5 @@ def test_an_own_offer_is_active_only_while_it_is_advertised() -> None:
     server = world.add("server", "a", RoutePolicy(behind=frozenset({DEFAULT})))
     world.settle()
     wanted = RoutePolicy(behind=frozenset({DEFAULT, IPv6Network("2001:db8::/64")}))
-    offers = own_offers(views(world, server).values(), server.key, wanted)
+    offers = own_advertisements(views(world, server).values(), server.key, wanted)
     assert offers == [{"network": "::/0", "active": True}, {"network": "2001:db8::/64", "active": False}]

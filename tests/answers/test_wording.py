@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.answers.shared.wording import naming_admins
+from smeg.answers.shared.wording import with_admin_names
 
 
 @pytest.mark.parametrize(
@@ -20,5 +20,5 @@ from smeg.answers.shared.wording import naming_admins
 )
 def test_only_a_reference_to_an_admin_gets_names_and_only_once(named: str) -> None:
     plain = named.replace(" (db or web)", "")
-    assert naming_admins(plain, ["db", "web"]) == naming_admins(named, ["db", "web"]) == named
-    assert naming_admins(plain, []) == plain
+    assert with_admin_names(plain, ["db", "web"]) == with_admin_names(named, ["db", "web"]) == named
+    assert with_admin_names(plain, []) == plain

@@ -17,7 +17,7 @@ from click.testing import CliRunner
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.daemon import production
+from actors.daemon import production_environment
 from actors.node.factory import ActorFactory
 from actors.node.reloading import outdated_actors
 from actors.runtimes.address import ActorKind
@@ -88,7 +88,7 @@ def test_a_new_group_for_the_control_socket_is_not_reported_as_applied() -> None
 def test_an_optional_actor_is_replaced_if_one_of_its_keys_changes(line: str, replaced: set[ActorKind]) -> None:
     running = parse('{dnsAddress: "::1", hostsFile: /srv/hosts, advertise: "2001:db8:1::/48"}', "node.yaml", BASE)
     host = VirtualRuntime(1).host("node")
-    before, after = (production(config, host) for config in (running, parse(line, "node.yaml", running)))
+    before, after = (production_environment(config, host) for config in (running, parse(line, "node.yaml", running)))
     assert set(outdated_actors(before, after)) == replaced
 
 
@@ -103,7 +103,7 @@ def test_an_optional_actor_is_replaced_if_one_of_its_keys_changes(line: str, rep
 )
 def test_the_role_for_the_record_follows_from_the_keys(text: str, role: str, forwards: bool) -> None:
     host = VirtualRuntime(1).host("node")
-    factory = ActorFactory(host, production(parse(text, "node.yaml", BASE), host))
+    factory = ActorFactory(host, production_environment(parse(text, "node.yaml", BASE), host))
     stored = StoredMesh("a" * 32, "home", node_key(key := Secret(bytes(32))), "smeg-home", 0, key, ())
     settings = factory.self_configured(stored).settings
     assert (settings.role, settings.forwards_for_others) == (role, forwards)

@@ -12,7 +12,7 @@ from threading import Timer
 
 import pytest
 
-from actors.daemon import production
+from actors.daemon import production_environment
 from actors.runtimes.virtual import VirtualRuntime
 from smeg.config.configuration import defaults, parse
 from smeg.edges.disk.lock import StateLock, wait_until_unlocked
@@ -179,7 +179,7 @@ def test_only_a_holder_that_removes_what_was_left_is_waited_for_to_its_end(tmp_p
 
 def test_a_daemon_opens_its_folder_after_a_clean_up_that_took_the_lock_during_the_start(tmp_path: Path) -> None:
     config = parse(f"{{backend: dry-run, stateDir: {tmp_path}}}", "node.yaml", defaults("node", True, {}))
-    environment = production(config, VirtualRuntime(1).host("node"))
+    environment = production_environment(config, VirtualRuntime(1).host("node"))
     with start(HOLD, tmp_path) as daemon:
         assert daemon.stdout.readline() == "held\n"
         with pytest.raises(LocalError, match=f"pid {daemon.pid}"):

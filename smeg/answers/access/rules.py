@@ -11,8 +11,8 @@ from operator import or_
 
 from smeg.answers.access.connection_check import ConnectionCheck, find_hosts
 from smeg.answers.shared.mesh_view import MeshView
-from smeg.answers.shared.versions import is_before
-from smeg.answers.shared.wording import naming_admins
+from smeg.answers.shared.versions import runs_version_before
+from smeg.answers.shared.wording import with_admin_names
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
@@ -106,7 +106,7 @@ class RulesReport:
     def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
         """Whether each member enforces the rules. Versions before `FIXED_IN` have a bug, and may allow too much."""
         table = self._view.table
-        older = {key for key, member in table.items() if is_before(member.record, FIXED_IN)}
+        older = {key for key, member in table.items() if runs_version_before(member.record, FIXED_IN)}
         over_allowed_by = (
             wrongly_allowed(signed.access(self._entities), older) if older and signed.text is not None else {}
         )
@@ -173,7 +173,7 @@ class RulesReport:
         check = ConnectionCheck(signed, self._entities, self._view.id, meshes, self._view.pruned)
         version = self._current.version if self._current is not None and signed.text is not None else 0
         verdict = check.answer(source, destination, port, resolve)
-        verdict["notes"] = [naming_admins(each, self._view.admin_names) for each in verdict["notes"]]
+        verdict["notes"] = [with_admin_names(each, self._view.admin_names) for each in verdict["notes"]]
         return {"mesh": self._view.name, **verdict, "version": version}
 
     def address_of(self, name: str) -> str:

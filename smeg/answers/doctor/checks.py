@@ -21,7 +21,7 @@ from smeg.public_addresses import is_public
 
 __all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
 
-OVERHEAD = 80
+WIREGUARD_OVERHEAD = 80
 """The bytes that WireGuard adds to a packet over IPv6: 40 for IPv6, 8 for UDP and 32 of its own. Over IPv4 it is 60."""
 
 INSTALL_NEWEST = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && install /tmp/wireguard /usr/local/bin/"
@@ -40,7 +40,7 @@ def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
         error = facts.daemon_error or Problem(
             "daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`"
         )
-        yield Finding("daemon", State.WRONG if facts.is_daemon_silent else State.WARNING, error.message, error.hint)
+        yield Finding("daemon", State.WRONG if facts.is_daemon_hung else State.WARNING, error.message, error.hint)
     elif facts.daemon.version != facts.version:
         message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"
         hint = "run `smeg-cli service restart`; if they still differ, install both from the same release"
@@ -155,7 +155,7 @@ def _check_ports_bindable(facts: Facts, config: Config) -> Iterable[Finding]:
             yield Finding("ports", State.GOOD, f"{label} is in use while smeg-node runs")
         elif facts.access_denied:
             yield Finding("ports", State.UNKNOWN, f"{label} is in use, probably by smeg-node", "run this as root")
-        elif facts.is_daemon_silent:
+        elif facts.is_daemon_hung:
             yield Finding("ports", State.UNKNOWN, f"{label} is in use, and smeg-node does not say whether it uses it")
         elif protocol == "udp":
             yield Finding("ports", State.WARNING, f"{label} cannot be used ({error}), so the next free one is used",
@@ -204,23 +204,25 @@ def _check_mtu(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("mtu", State.UNKNOWN, "there is no default route to compare the MTU with")
         return
     name, mtu = facts.link
-    if config.mtu + OVERHEAD > mtu:
-        message = f"the tunnel MTU {config.mtu} needs a link MTU of {config.mtu + OVERHEAD}, but {name} has {mtu}"
-        if mtu - OVERHEAD >= MIN_MTU:
-            yield Finding("mtu", State.WARNING, message, f"set `mtu: {mtu - OVERHEAD}`")
+    if config.mtu + WIREGUARD_OVERHEAD > mtu:
+        message = (
+            f"the tunnel MTU {config.mtu} needs a link MTU of {config.mtu + WIREGUARD_OVERHEAD}, but {name} has {mtu}"
+        )
+        if mtu - WIREGUARD_OVERHEAD >= MIN_MTU:
+            yield Finding("mtu", State.WARNING, message, f"set `mtu: {mtu - WIREGUARD_OVERHEAD}`")
         else:
             hint = f"raise the MTU of {name}: IPv6 needs a tunnel MTU of {MIN_MTU}"
             yield Finding("mtu", State.WRONG, message, hint)
     else:
         message = f"the tunnel MTU {config.mtu} fits the MTU of {name}"
-        larger = min(mtu - OVERHEAD, MAX_MTU)
+        larger = min(mtu - WIREGUARD_OVERHEAD, MAX_MTU)
         if larger >= 2 * config.mtu:
             message += f"; `mtu: {larger}` raises throughput if the path MTU allows it"
         yield Finding("mtu", State.GOOD, message)
 
 
 def _check_routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
-    if facts.rules_removed:
+    if facts.networkd_removes_rules:
         message = (
             "systemd-networkd removes the routing rules of smeg-node whenever it sets up an interface; smeg-node adds "
             "them again within a second"

@@ -131,7 +131,7 @@ class Facts(Struct, frozen=True):
     """The interfaces that have `addresses`."""
     tests: tuple[MeshPortTest, ...] = ()
     firewalls: tuple[Firewall, ...] = ()
-    rules_removed: bool = False
+    networkd_removes_rules: bool = False
     """Whether systemd-networkd removes smeg-node's policy routing rules."""
     firewall_errors: tuple[str, ...] = ()
     """The errors in reading the firewalls, usually for lack of permission."""
@@ -150,6 +150,6 @@ class Facts(Struct, frozen=True):
         return self.daemon_error is not None and self.daemon_error.code == "no-permission"
 
     @property
-    def is_daemon_silent(self) -> bool:
+    def is_daemon_hung(self) -> bool:
         """Whether a daemon listens at the control socket, but has not answered."""
         return self.daemon_error is not None and self.daemon_error.code == "timeout"

@@ -40,7 +40,7 @@ _DOT_EDGE_STYLES: Mapping[EdgeKind, str] = {
     EdgeKind.MEMBER: "dir=none",
     EdgeKind.RELAYED: 'style=dashed, tooltip="carried by"',
     EdgeKind.BRIDGE: "penwidth=2",
-    EdgeKind.ADVERTISEMENTS: "style=dotted",
+    EdgeKind.ADVERTISES: "style=dotted",
 }
 _MERMAID_SHAPES: Mapping[NodeKind, tuple[str, str]] = {
     NodeKind.MESH: ("(((", ")))"),
@@ -55,7 +55,7 @@ _MERMAID_ARROWS: Mapping[EdgeKind, str] = {
     EdgeKind.MEMBER: "---",
     EdgeKind.RELAYED: "-.->",
     EdgeKind.BRIDGE: "==>",
-    EdgeKind.ADVERTISEMENTS: "-.->",
+    EdgeKind.ADVERTISES: "-.->",
 }
 
 

@@ -37,7 +37,7 @@ class EdgeKind(StrEnum):
     """From a client to the peer that is its relay, or from a device to its peer."""
     BRIDGE = "bridge"
     """From a mesh to a bridge out of it, or from a bridge to the mesh that it leads to."""
-    ADVERTISEMENTS = "offers"
+    ADVERTISES = "offers"
 
 
 class Node(Struct, frozen=True):
@@ -133,7 +133,7 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
         if isinstance(service, dict):
             title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
             service_key = graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title))
-            graph.add_edge(key, service_key, EdgeKind.ADVERTISEMENTS)
+            graph.add_edge(key, service_key, EdgeKind.ADVERTISES)
     return key
 
 
@@ -159,7 +159,7 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
             if prefix == _DEFAULT_ROUTE:
                 graph.mark(key, "exit")
             label = "everything else" if prefix == _DEFAULT_ROUTE else prefix
-            graph.add_edge(key, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISEMENTS)
+            graph.add_edge(key, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISES)
 
 
 def _add_remote_mesh(graph: Graph, name: str) -> str:

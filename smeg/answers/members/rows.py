@@ -13,7 +13,7 @@ from typing import Literal
 from smeg.answers.members.device_files import DeviceFiles
 from smeg.answers.names.dns_names import NO_NAMES, DnsNames
 from smeg.answers.paths.path_reports import PathReport
-from smeg.answers.routes.exits import offers_exit
+from smeg.answers.routes.exits import advertises_exit
 from smeg.answers.routes.shares import ipv6_shares
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import version_of
@@ -71,7 +71,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
     }
 
 
-def own_offers(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
+def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
     """The subnets, and the default route of an exit node, that this node is set to advertise, and whether it does."""
     if not policy.offers:
         return []
@@ -216,7 +216,7 @@ def _advertisement_fields(view: MeshView, key: NodeKey, ipv4_shares: Collection[
     if key not in view.table or key not in view.facts.annexes:
         return {"exit": False, "shares": []}
     networks = [*(share.network for share in ipv4_shares), *ipv6_shares(view, key)]
-    return {"exit": offers_exit(view, key), "shares": list(map(str, networks))}
+    return {"exit": advertises_exit(view, key), "shares": list(map(str, networks))}
 
 
 def _role_reason(view: MeshView, member: Member, own: NodeKey) -> str:

@@ -46,7 +46,7 @@ Samples: TypeAlias = "float | Histogram | Mapping[str, Samples] | None"
 """The values of one metric, nested in one mapping for each of its labels. None is left out."""
 
 
-def exposition(family: Family, samples: Samples) -> str:
+def format_family(family: Family, samples: Samples) -> str:
     """The text for one metric. Empty if it has no sample."""
     lines = list(_sample_lines(family, samples, ()))
     head = [f"# HELP {family.name} {_escape_help(family.meaning)}", f"# TYPE {family.name} {family.kind}"]

@@ -19,7 +19,7 @@ from msgspec import Struct, field
 from smeg import __version__
 from smeg import messages as m
 from smeg.answers.events.journal import Event
-from smeg.answers.metrics.exposition import Family, Histogram, Samples, exposition
+from smeg.answers.metrics.exposition import Family, Histogram, Samples, format_family
 from smeg.answers.paths.path_reports import PathReport
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.node import Status
@@ -29,7 +29,7 @@ from smeg.model.tunnels.interface import KINDS, PeerStats
 
 LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
 """The upper bounds of the histogram's buckets, in seconds."""
-ALARMS = (
+PREDECLARED_CODES = (
     "accept-failed", "advertise-refused", "bridged-around", "clock-differs", "double-counter", "hosts-unwritten",
     "membership-ending", "membership-expired", "membership-orphaned", "membership-quarantined",
     "membership-usurping", "name-doubled", "no-port-mapping", "route-refused", "second-daemon", "silent-connections",
@@ -40,7 +40,7 @@ MAX_LABEL_VALUES = 64
 """The cardinality limit for a label that other nodes can influence. Further values are counted as `other`."""
 RECENT_HANDSHAKE = 180.0
 """In seconds. An active tunnel rekeys after 120 s (WireGuard paper, section 6.1)."""
-DROPPED = (
+DROP_REASONS = (
     "bad-channel", "bad-hello", "bad-mesh-id", "claimed-id", "datagram", "evicted", "guest-channel", "guest-rate",
     "late", "member-rate", "no-answer", "no-connection", "no-user-id", "queue-full", "receiver-rate", "server-channel",
     "stranger", "too-large", "tunnel", "wrong-parts",
@@ -99,7 +99,7 @@ class MeshCounters(Struct):
 
 class EventCounters:
     def __init__(self) -> None:
-        self.alarms = Counter(dict.fromkeys(ALARMS, 0))
+        self.alarms = Counter(dict.fromkeys(PREDECLARED_CODES, 0))
         self.meshes: defaultdict[str, MeshCounters] = defaultdict(MeshCounters)
 
     def count(self, message: Message, view: MeshView | None) -> None:
@@ -158,7 +158,7 @@ def _gossip_counters(daemon: Readings, prefix: str, expected: Iterable[str]) -> 
 
 
 def _drops_by_reason(daemon: Readings) -> Samples:
-    counts = sorted(_gossip_counters(daemon, "dropped-", DROPPED).items())
+    counts = sorted(_gossip_counters(daemon, "dropped-", DROP_REASONS).items())
     other = sum(count for _, count in counts[MAX_LABEL_VALUES:])
     return {**dict(counts[:MAX_LABEL_VALUES]), "other": other or None}
 
@@ -274,10 +274,10 @@ FAMILIES = tuple(METRICS)
 
 def metrics_page(daemon: Readings) -> str:
     """All metrics, as text for Prometheus."""
-    return "".join(exposition(family, read(daemon)) for family, read in METRICS.items())
+    return "".join(format_family(family, read(daemon)) for family, read in METRICS.items())
 
 
-def table() -> str:
+def markdown_table() -> str:
     """All metrics as a Markdown table."""
     lines = ["| Metric | Type | Labels | Meaning |", "|---|---|---|---|"]
     for family in FAMILIES:

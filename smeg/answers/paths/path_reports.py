@@ -86,7 +86,7 @@ class PathReport:
         is_cut_off = state == "alive" and self._own in self._view.table and self.path(member).kind == "none"
         return "unreachable" if is_cut_off else state
 
-    def silent_member(self, member: NodeKey) -> NodeKey:
+    def failing_tunnel_end(self, member: NodeKey) -> NodeKey:
         """The far end of the tunnel that loses the packets for a member: its relay, or else the member itself."""
         chosen = self.chosen(member)
         return chosen.next_hop if chosen.reason is Reason.NEXT_HOP_SILENT and chosen.next_hop is not None else member

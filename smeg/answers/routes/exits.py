@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from smeg.answers.routes.withheld_offers import withheld_in
+from smeg.answers.routes.withheld_offers import withheld_routes
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.commands.node import ExitStatus
@@ -62,8 +62,8 @@ def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> li
 def _exit_chains(view: MeshView) -> Chains:
     """The upstream choice of each exit node, including those that have withdrawn their default route."""
     annexes = view.facts.annexes
-    keys = {each.node for each in withheld_in(view) if each.prefix == DEFAULT}
-    keys |= {key for key in annexes.keys() & view.table.keys() if offers_exit(view, key)}
+    keys = {each.node for each in withheld_routes(view) if each.prefix == DEFAULT}
+    keys |= {key for key in annexes.keys() & view.table.keys() if advertises_exit(view, key)}
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
 
@@ -74,7 +74,7 @@ def _exits_in_use(view: MeshView) -> set[NodeKey]:
 
 def _exit_rows(view: MeshView, chains: Chains, own: NodeKey, used: Collection[NodeKey]) -> Iterator[ExitRow]:
     for key in chains:
-        if key != own and offers_exit(view, key):
+        if key != own and advertises_exit(view, key):
             has_ipv4 = ipv4.LABEL in view.facts.annexes[key]
             yield {
                 **view.advertiser(key, own),
@@ -85,7 +85,7 @@ def _exit_rows(view: MeshView, chains: Chains, own: NodeKey, used: Collection[No
 
 
 def _withdrawn_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
-    for each in withheld_in(view):
+    for each in withheld_routes(view):
         if each.prefix == DEFAULT and not each.is_last_resort:
             yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _upstreams_of(each.node, chains)}
 
@@ -112,7 +112,7 @@ def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePo
     ]
 
 
-def offers_exit(view: MeshView, key: NodeKey) -> bool:
+def advertises_exit(view: MeshView, key: NodeKey) -> bool:
     """Whether a member advertises the default route, and is allowed to. `key` must be a member with annexes."""
     return _may_be_exit(view, key) and DEFAULT in advertised(view.facts.annexes[key])
 

@@ -26,7 +26,7 @@ class Forecast(Struct, frozen=True):
     policy: RoutePolicy
 
 
-def forecast(
+def forecast_routes(
     own: NodeKey, policy: RoutePolicy, views: Mapping[str, MeshView], failed: Collection[NodeKey], wall: int
 ) -> Forecast:
     """Select the routes as if the nodes in `failed` were down. `own` is this node, and `wall` is Unix time."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from ipaddress import IPv4Network, IPv6Network
 
-from smeg.answers.routes.withheld_offers import withheld_in
+from smeg.answers.routes.withheld_offers import withheld_routes
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.shares import MeshOfShare, ShareList, ShareRow, WithheldShare
 from smeg.documents.addresses import overlay_prefix
@@ -44,7 +44,7 @@ def share_list(
     withheld: list[WithheldShare] = [
         {"network": str(ipv4.unmapped(each.prefix)), **view.advertiser(each.node, own), "reason": each.reason}
         for view in views
-        for each in withheld_in(view)
+        for each in withheld_routes(view)
         if each.prefix != DEFAULT
     ]
     return {"shares": rows, "withheld": withheld, "meshes": meshes}

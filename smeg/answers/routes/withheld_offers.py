@@ -28,7 +28,7 @@ from smeg.routing.advertisement_labels import advertised
 MAX_NOTES = 8
 
 
-class WithheldOffer(Struct, frozen=True):
+class WithheldRoute(Struct, frozen=True):
     node: NodeKey
     prefix: IPv6Network
     """`DEFAULT` for an exit node. An IPv4 subnet is an IPv4-mapped IPv6 prefix."""
@@ -37,10 +37,10 @@ class WithheldOffer(Struct, frozen=True):
     """Whether this is a degraded exit node, which still advertises the route but is avoided."""
 
 
-def withheld_in(view: MeshView) -> list[WithheldOffer]:
+def withheld_routes(view: MeshView) -> list[WithheldRoute]:
     """The routes that members withhold, including this node. Pruned members are skipped: their reasons are stale."""
     return [
-        WithheldOffer(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
+        WithheldRoute(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
         for node, routes in withheld_offers(view.table, view.facts.annexes).items()
         for prefix, reason in routes.items()
         if node not in view.pruned
@@ -86,15 +86,15 @@ def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
     found = (
         f"{view.display_name(each.node)} does not offer {unmapped(each.prefix)} at the moment: {each.reason}"
         for view in views
-        for each in withheld_in(view)
+        for each in withheld_routes(view)
         if each.prefix != DEFAULT and to in each.prefix
     )
     return next(found, "")
 
 
-def _relevant_routes(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:
+def _relevant_routes(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldRoute]:
     settings = policy.of(view.id, view.name)
-    for each in withheld_in(view):
+    for each in withheld_routes(view):
         if each.prefix == DEFAULT:
             is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node), view.record_name(each.node))
         else:

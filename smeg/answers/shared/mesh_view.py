@@ -12,7 +12,7 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.answers.shared.path_history import PathHistory
-from smeg.answers.shared.wording import naming_admins
+from smeg.answers.shared.wording import with_admin_names
 from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
 from smeg.commands.values import MeshName, NodeName
@@ -75,7 +75,7 @@ class MeshView(Struct):
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
     """Since when each pruned member has been dead, in Unix time."""
-    witnessed_deaths: frozenset[bytes] = frozenset()
+    observed_failures: frozenset[bytes] = frozenset()
     """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
     own_certificates: m.OwnCertificates | None = None
@@ -87,7 +87,7 @@ class MeshView(Struct):
     routes: m.RoutesChanged | None = None
     plan: InterfaceState | None = None
     """The configuration that was last applied to the WireGuard interface."""
-    busy_port: int = 0
+    occupied_port: int = 0
     """The mesh's usual UDP port, if another process has taken it. Otherwise 0."""
     peer_stats: dict[bytes, PeerStats] = field(default_factory=dict)
     """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
@@ -144,7 +144,7 @@ class MeshView(Struct):
             case m.LivenessChanged():
                 self.liveness = message
             case m.DeadSinceChanged():
-                self.dead_since, self.witnessed_deaths = message.since, message.witnessed
+                self.dead_since, self.observed_failures = message.since, message.witnessed
             case m.FactsChanged():
                 self.snapshot = message
                 self.admin_count = len({admin.key for admin in message.authority.admins})
@@ -166,7 +166,7 @@ class MeshView(Struct):
                 self.interface = message.interface
                 self.backend = message.backend
                 self.wireguard_version = message.program_version
-                self.busy_port = message.occupied_port
+                self.occupied_port = message.occupied_port
             case m.InterfaceApplied():
                 self.plan = message.plan
                 self.interface_reported = True
@@ -234,7 +234,7 @@ class MeshView(Struct):
         return self.liveness.pruned if self.liveness is not None else frozenset()
 
     @property
-    def shown_pruned(self) -> list[NodeKey]:
+    def visible_pruned(self) -> list[NodeKey]:
         return [key for key in self.pruned if key in self.table]
 
     @property
@@ -257,12 +257,12 @@ class MeshView(Struct):
 
     def last_seen(self, key: NodeKey) -> int | None:
         """When a pruned member was last seen alive, in Unix time. None if the time of its failure was not observed."""
-        return self.dead_since.get(key) if key in self.pruned and key[:PREFIX_BYTES] in self.witnessed_deaths else None
+        return self.dead_since.get(key) if key in self.pruned and key[:PREFIX_BYTES] in self.observed_failures else None
 
     @property
     def alive_count(self) -> int:
         """The number of members in the state `alive`."""
-        return len(self.table) - len(self.shown_pruned) - len(self.down) if self.has_contact else int(self.is_member)
+        return len(self.table) - len(self.visible_pruned) - len(self.down) if self.has_contact else int(self.is_member)
 
     def member_states(self) -> Iterator[tuple[Member, MemberState]]:
         """Each member with its state, including those that are quarantined because their token was overused."""
@@ -321,7 +321,7 @@ class MeshView(Struct):
         """The problem, with the names of this mesh's admins inserted into its hint."""
         if "an admin" not in problem.hint:
             return problem
-        return replace(problem, hint=naming_admins(problem.hint, self.admin_names))
+        return replace(problem, hint=with_admin_names(problem.hint, self.admin_names))
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member, or the short id of any other node."""

@@ -15,12 +15,12 @@ def version_of(record: Record) -> str | None:
     return record.version or PROGRAM_VERSIONS.get(record.protocol)
 
 
-def is_older(record: Record) -> bool:
+def is_older_than_own(record: Record) -> bool:
     """Whether the member runs an older version than this process."""
     return record.protocol < VERSION or (bool(record.version) and _parse(record.version) < _parse(__version__))
 
 
-def is_before(record: Record, version: str) -> bool:
+def runs_version_before(record: Record, version: str) -> bool:
     """Whether the member runs a version before `version`. An unknown version counts as older."""
     return _parse(version_of(record) or "") < _parse(version)
 

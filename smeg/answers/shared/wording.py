@@ -17,7 +17,7 @@ def first_few(names: Iterable[str]) -> str:
     return ", ".join(ordered[:MAX_NAMED]) + (f" and {omitted} more" if omitted > 0 else "")
 
 
-def naming_admins(hint: str, admins: Sequence[str]) -> str:
+def with_admin_names(hint: str, admins: Sequence[str]) -> str:
     """The hint with the names of the admins after its first `an admin`: `ask an admin (web or db)`."""
     names = " or ".join(admins[:MAX_NAMED])
     return _AN_ADMIN.sub(lambda found: f"{found[0]} ({names})", hint, count=1) if admins else hint

@@ -12,7 +12,7 @@ from smeg.commands.meshes import Convergence
 from smeg.documents.keys import NodeKey
 
 
-def convergence(view: MeshView, own: NodeKey) -> Convergence:
+def check_convergence(view: MeshView, own: NodeKey) -> Convergence:
     offline = view.liveness.offline if view.liveness is not None else frozenset()
     alive = {key for key in view.table if key != own and key not in offline}
     comparison = view.comparison

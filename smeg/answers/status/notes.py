@@ -8,7 +8,7 @@ from smeg import __version__
 from smeg.answers.paths.path_reports import PathReport
 from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem, is_confirmed, is_silent_by_gossip
 from smeg.answers.shared.mesh_view import MeshView
-from smeg.answers.shared.versions import is_older
+from smeg.answers.shared.versions import is_older_than_own
 from smeg.answers.shared.wording import first_few, with_and
 from smeg.clock_check import utc_time
 from smeg.documents.keys import NodeKey
@@ -59,7 +59,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
         key
         for key, path in paths.all().items()
         if key in behind_relays or (path.next_hop in unresponsive and not is_peer(key))
-        if paths.condition(key) == "unreachable" and is_confirmed(view, key, now, paths.silent_member(key))
+        if paths.condition(key) == "unreachable" and is_confirmed(view, key, now, paths.failing_tunnel_end(key))
         if not is_silent_by_gossip(view, key)
     ]
     if not unreached:
@@ -180,7 +180,9 @@ def _blocked_garbage_collection(view: MeshView) -> list[Problem]:
 
 def _older_versions(view: MeshView) -> list[Problem]:
     """A note about live members that run an older version than this node."""
-    older = [key for key, member in view.table.table.items() if is_older(member.record) and key not in view.pruned]
+    older = [
+        key for key, member in view.table.table.items() if is_older_than_own(member.record) and key not in view.pruned
+    ]
     if not older:
         return []
     run = "run" if len(older) > 1 else "runs"
@@ -209,9 +211,9 @@ def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
 
 def _fallback_port(view: MeshView) -> list[Problem]:
     port = view.listen_port
-    if not view.busy_port or port is None:
+    if not view.occupied_port or port is None:
         return []
-    message = f"another process uses UDP port {view.busy_port}, so {view.name} uses port {port}"
+    message = f"another process uses UDP port {view.occupied_port}, so {view.name} uses port {port}"
     return [FALLBACK_PORT_USED.problem(message, port=port)]
 
 

@@ -24,14 +24,14 @@ from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.tunnels import MEMBERS_OFFLINE
 from smeg.routing.advertisement_labels import advertised
 
-CATCHING_UP_SECONDS = 5.0
+RESUME_GRACE_SECONDS = 5.0
 """After a suspend or a network change, this node needs this long to learn which members have returned."""
 
 
 def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fault: bool) -> list[Problem]:
     """Notes about offline members. `is_own_fault`: a known fault of this host keeps all members from responding."""
     others = [member for key, member in view.table.items() if key != own]
-    if own not in view.table or not others or view.history.seconds_online(now) < CATCHING_UP_SECONDS:
+    if own not in view.table or not others or view.history.seconds_online(now) < RESUME_GRACE_SECONDS:
         return []
     absent = [member for member in others if view.history.stays_absent(member.key, now)]
     # A node that hears nobody cannot know which members are absent.

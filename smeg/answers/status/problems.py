@@ -90,7 +90,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     # `silent` is the duration of the outage. It is missing while a relay carries the traffic.
     outage_seconds = {key: paths.fields(key).get("silent", 0.0) for key in silent}
     lasting = (key for key in silent if outage_seconds[key] >= UNREACHABLE_AFTER)
-    peers = [key for key in lasting if is_confirmed(view, key, now, paths.silent_member(key))]
+    peers = [key for key in lasting if is_confirmed(view, key, now, paths.failing_tunnel_end(key))]
     if not peers:
         return []
     names, seconds = first_few(map(view.display_name, peers)), max(outage_seconds[key] for key in peers)

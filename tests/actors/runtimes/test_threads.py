@@ -12,7 +12,7 @@ import pytest
 
 from actors.runtimes.address import ActorKind, Address
 from actors.runtimes.runtime import MAX_INBOX_MESSAGES
-from actors.runtimes.threads import MAX_HELPED_MESSAGES, ThreadedRuntime
+from actors.runtimes.threads import MAX_INLINE_MESSAGES, ThreadedRuntime
 from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.core import Message
@@ -360,14 +360,14 @@ def test_a_heartbeat_is_sent_on_the_thread_of_its_actor_and_the_timer_of_gossip_
 
 
 def test_gossip_handles_a_burst_on_its_own_thread(start: Start) -> None:
-    heartbeat, gossip = heartbeat_and_gossip(start, copies=MAX_HELPED_MESSAGES + 1)
+    heartbeat, gossip = heartbeat_and_gossip(start, copies=MAX_INLINE_MESSAGES + 1)
     hold = threading.Event()
     gossip.does = lambda message, now: [] if hold.wait(TIMEOUT) else [][0]
     for number in (1, 2):
         heartbeat.address.tell(m.HostnameResolved())
         assert heartbeat.wait(partial(has, heartbeat, number))
     hold.set()
-    assert gossip.wait(partial(has, gossip, 2 * MAX_HELPED_MESSAGES + 2))
+    assert gossip.wait(partial(has, gossip, 2 * MAX_INLINE_MESSAGES + 2))
     assert not gossip.threads & heartbeat.threads
 
 

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from actors.runtimes.address import ActorKind
-from actors.runtimes.wiring import LISTENERS, STATES, UNCOMPARED, ActorRegistry
+from actors.runtimes.wiring import ALWAYS_SENT_STATES, LISTENERS, STATES, ActorRegistry
 from smeg import messages as m
 
 ROOT = Path(__file__).parents[3]
@@ -26,4 +26,4 @@ def test_a_message_about_the_host_reaches_its_listeners_in_every_mesh() -> None:
 
 
 def test_every_state_has_listeners() -> None:
-    assert UNCOMPARED <= STATES <= LISTENERS.keys()
+    assert ALWAYS_SENT_STATES <= STATES <= LISTENERS.keys()
