@@ -4,7 +4,7 @@ A device has only one search domain, that of its mesh. So a label that is unknow
 mesh. A peer knows only the names of meshes of which it is a member. A device also gets the records in the external
 domains that its peer accepts from the device's own mesh.
 
-State updates (snapshots) are indexed only when a device sends a query, so a node without devices does no such work.
+State updates are indexed only when a device sends a query, so a node without devices does no such work.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from smeg.names.zone import LookupResult, Zone
 from smeg.names.zone_meshes import Name
 from smeg.replacing import replace
 
-_ZONE_SNAPSHOTS = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
-_BRIDGE_SNAPSHOTS = (m.MeshStarted, m.AdvertisementsChanged)
+_ZONE_UPDATES = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
+_BRIDGE_UPDATES = (m.MeshStarted, m.AdvertisementsChanged)
 M = TypeVar("M", bound=Message)
 
 
-class _SearchedZone(Zone):
-    """The first of `meshes` is that of the device."""
+class _DeviceZone(Zone):
+    """Adds the CNAMEs into bridged meshes to a zone. The first of `meshes` is that of the device."""
 
     def __init__(self, meshes: tuple[m.MeshStarted, ...], apex: Name) -> None:
         super().__init__((), apex, for_devices=True)
@@ -44,8 +44,8 @@ class _SearchedZone(Zone):
         found = super().find(name)
         if found is None or found.records or name[1:] != self._search_domain or name[0] in self._own.dns_records.labels:
             return found
-        elsewhere = [(name[0], label, *self.apex) for label in self.mesh_ids()]
-        existing = [each for each in elsewhere if (result := Zone.find(self, each)) and result.records]
+        candidates = [(name[0], label, *self.apex) for label in self.mesh_ids()]
+        existing = [each for each in candidates if (result := Zone.find(self, each)) and result.records]
         return LookupResult(found.apex, cname=existing[0]) if len(existing) == 1 else found
 
 
@@ -54,9 +54,9 @@ class VisibleNames:
 
     def __init__(self, meshes: tuple[m.MeshStarted, ...], apex: Name) -> None:
         self.meshes = meshes
-        self.zone = _SearchedZone(meshes, apex)
+        self.zone = _DeviceZone(meshes, apex)
         self.indexed: dict[tuple[str, type[Message]], Message] = {}
-        """The snapshots that were last applied to the zone."""
+        """The state updates that were last applied to the zone, by mesh and type."""
         self._responder = Responder(self.zone)
 
     def has(self, query: dns.message.Message) -> bool:
@@ -73,37 +73,37 @@ class NamesForDevices:
 
     def __init__(self, apex: Name) -> None:
         self._apex = apex
-        self._snapshots: dict[str, dict[type[Message], Message]] = {}
+        self._latest: dict[str, dict[type[Message], Message]] = {}
         self._visible: dict[str, VisibleNames] = {}
         self._accepted = m.DomainsAccepted({})
         self._up_to_date: set[str] = set()
 
     def update(self, message: Message) -> None:
-        """Store a snapshot of a mesh. Other messages are ignored."""
+        """Store a state update of a mesh. Other messages are ignored."""
         if isinstance(message, m.MeshStopped):
-            self._snapshots.pop(message.mesh, None)
+            self._latest.pop(message.mesh, None)
             self._visible.pop(message.mesh, None)
         elif isinstance(message, m.DomainsAccepted):
             self._accepted = message
-        elif isinstance(message, (*_ZONE_SNAPSHOTS, *_BRIDGE_SNAPSHOTS)):
-            self._snapshots.setdefault(message.mesh, {})[type(message)] = message
+        elif isinstance(message, (*_ZONE_UPDATES, *_BRIDGE_UPDATES)):
+            self._latest.setdefault(message.mesh, {})[type(message)] = message
         self._up_to_date.clear()
 
     def refresh_names(self, mesh: str) -> VisibleNames | None:
         """Bring the mesh's names up to date. None until it has started, because a resolver would cache NXDOMAIN."""
         if mesh in self._up_to_date:
             return self._visible[mesh]
-        own = self._snapshot(mesh, m.MeshStarted)
+        own = self._latest_of(mesh, m.MeshStarted)
         if own is None:
             return None
         meshes, visible = (own, *self._bridged_to(mesh)), self._visible.get(mesh)
         if visible is None or visible.meshes != meshes:
             visible = self._visible[mesh] = VisibleNames(meshes, self._apex)
-        for each, kind in ((each.mesh, kind) for each in meshes for kind in _ZONE_SNAPSHOTS):
-            snapshot = self._snapshots[each].get(kind)
-            if snapshot is not None and snapshot is not visible.indexed.get((each, kind)):
-                visible.indexed[each, kind] = snapshot
-                visible.zone.update(snapshot)
+        for mesh_id, kind in ((each.mesh, kind) for each in meshes for kind in _ZONE_UPDATES):
+            update = self._latest[mesh_id].get(kind)
+            if update is not None and update is not visible.indexed.get((mesh_id, kind)):
+                visible.indexed[mesh_id, kind] = update
+                visible.zone.update(update)
         accepted = {domain: its_mesh for domain, its_mesh in self._accepted.domains.items() if its_mesh == mesh}
         if accepted != visible.zone.external.accepted:
             visible.zone.update(m.DomainsAccepted(accepted))
@@ -112,14 +112,14 @@ class NamesForDevices:
 
     def _bridged_to(self, mesh: str) -> Iterator[m.MeshStarted]:
         """The other meshes of this node that the members of `mesh` reach through this node or another bridge."""
-        own, chosen = self._snapshot(mesh, m.AdvertisementsChanged), self._snapshot(mesh, m.RoutesChanged)
-        routes = (*chosen.routes, *chosen.own_routes) if chosen else ()
+        own, selected = self._latest_of(mesh, m.AdvertisementsChanged), self._latest_of(mesh, m.RoutesChanged)
+        routes = (*selected.routes, *selected.own_routes) if selected else ()
         reached = [*(own.advertisements if own else ()), *(route.prefix for route in routes)]
-        for other in sorted(self._snapshots.keys() - {mesh}):
-            started, prefix = self._snapshot(other, m.MeshStarted), overlay_prefix(other)
+        for other in sorted(self._latest.keys() - {mesh}):
+            started, prefix = self._latest_of(other, m.MeshStarted), overlay_prefix(other)
             if started is not None and any(each.subnet_of(prefix) for each in reached):
                 yield started
 
-    def _snapshot(self, mesh: str, kind: type[M]) -> M | None:
-        found = self._snapshots.get(mesh, {}).get(kind)
+    def _latest_of(self, mesh: str, kind: type[M]) -> M | None:
+        found = self._latest.get(mesh, {}).get(kind)
         return found if isinstance(found, kind) else None

@@ -61,7 +61,7 @@ MAX_CACHED_QUERY = 300
 _HEADER_SIZE = 12
 _RECURSION_AVAILABLE = 0x80
 """A bit in the fourth byte of a DNS message."""
-_MIN_SERVICE_SIZE = 20
+_MIN_SRV_SIZE = 20
 """Bytes of the shortest SRV record."""
 _IN = RdataClass.IN
 _POINTER_TYPES = {RdataType.CNAME: CNAME, RdataType.NS: NS, RdataType.PTR: PTR}
@@ -113,13 +113,13 @@ class Responder:
             # could become too long.
             response = dns.message.make_response(query, our_payload=MAX_UDP_SIZE, pad=0)
             max_size = max_answer_size(query, tcp)
-            self._fill(response, query, max_size, now)
+            self._populate(response, query, max_size, now)
         except (dns.exception.DNSException, ValueError):
             return error_header(flags, dns.rcode.FORMERR)
         return response.to_wire(max_size=max_size, prefer_truncation=True, want_shuffle=False)
 
-    def _fill(self, response: dns.message.Message, query: dns.message.Message, max_size: int, now: float) -> None:
-        """Raises `DNSException` if the question is not valid."""
+    def _populate(self, response: dns.message.Message, query: dns.message.Message, max_size: int, now: float) -> None:
+        """Put the records and the rcode into `response`. Raises `DNSException` if the question is not valid."""
         if query.edns > 0:
             response.set_rcode(dns.rcode.BADVERS)
             return
@@ -146,7 +146,7 @@ class Responder:
             name, owner = found.cname, _name(found.cname)
             found = self._zone.find(name) or found
         self._rate_limit.spend(now, SERVICE_COST * len(found.records.get("SRV", ())))
-        max_records = max_size // _MIN_SERVICE_SIZE + 1
+        max_records = max_size // _MIN_SRV_SIZE + 1
         answers = self._answers(owner, found, kind, name, max_records)
         response.answer += answers
         if not answers:
@@ -158,8 +158,8 @@ class Responder:
     def _answers(
         self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name, max_records: int
     ) -> list[dns.rrset.RRset]:
-        """The owner name is spelled as in the question, because some resolvers check that. SRV records beyond
-        `max_records` cannot fit into the answer, and are not built."""
+        """Build the answer section. The owner name is spelled as in the question, because some resolvers check that.
+        SRV records beyond `max_records` cannot fit into the answer, and are not built."""
         answers = []
         for text, data in found.records.items():
             if kind not in (RdataType.ANY, type_ := RdataType.from_text(text)):

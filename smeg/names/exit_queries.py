@@ -39,7 +39,7 @@ from smeg.names.zone_meshes import SHORT_LABEL, dotted
 LOCALHOST = dns.name.from_text("localhost")
 NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit node answers")
 """An extended error (RFC 8914), which distinguishes this failure from a SERVFAIL that a resolver has sent."""
-_EXIT_ID = b"smeg-exit "
+_NSID_PREFIX = b"smeg-exit "
 _LOOPBACK = {RdataType.A: "127.0.0.1", RdataType.AAAA: "::1"}
 
 
@@ -83,8 +83,8 @@ def query_for_exit() -> dns.message.Message:
 def answering_exit(answer: dns.message.Message) -> str | None:
     """The id of the exit node that has answered `query_for_exit`. None if another DNS server has."""
     for option in answer.options:
-        if isinstance(option, dns.edns.NSIDOption) and option.nsid.startswith(_EXIT_ID):
-            return option.nsid.removeprefix(_EXIT_ID).decode(errors="replace")
+        if isinstance(option, dns.edns.NSIDOption) and option.nsid.startswith(_NSID_PREFIX):
+            return option.nsid.removeprefix(_NSID_PREFIX).decode(errors="replace")
     return None
 
 
@@ -97,10 +97,11 @@ def query_for_original_server(raw: bytes) -> dns.message.Message | None:
         return None
     if query.flags & dns.flags.QR or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return None
-    return query if query.opcode() != dns.opcode.QUERY or not query.flags & dns.flags.RD or _is_signed(raw) else None
+    is_recursive_query = query.opcode() == dns.opcode.QUERY and query.flags & dns.flags.RD
+    return None if is_recursive_query and not _has_tsig(raw) else query
 
 
-def _is_signed(raw: bytes) -> bool:
+def _has_tsig(raw: bytes) -> bool:
     try:
         dns.message.from_wire(raw)
     except (dns.exception.DNSException, ValueError) as error:
@@ -128,46 +129,46 @@ def read_query(
     if hidden.has_name(question.name) and not is_own(query):
         return empty_response(query, dns.rcode.NXDOMAIN).to_wire()
     if question.name == LOCALHOST:
-        return _localhost(query, node).to_wire()
+        return _localhost_response(query, node).to_wire()
     return query
 
 
-def _localhost(query: dns.message.Message, node: str | None) -> dns.message.Message:
+def _localhost_response(query: dns.message.Message, node: str | None) -> dns.message.Message:
     question, response = query.question[0], empty_response(query, dns.rcode.NOERROR)
     if address := _LOOPBACK.get(question.rdtype):
         response.answer = [dns.rrset.from_text(question.name, TTL, RdataClass.IN, question.rdtype, address)]
     if node is not None and any(isinstance(option, dns.edns.NSIDOption) for option in query.options):
-        response.use_edns(0, payload=MAX_UDP_SIZE, options=[dns.edns.NSIDOption(_EXIT_ID + node.encode())])
+        response.use_edns(0, payload=MAX_UDP_SIZE, options=[dns.edns.NSIDOption(_NSID_PREFIX + node.encode())])
     return response
 
 
 def final_answer(query: dns.message.Message, answer: bytes | None, hidden: HiddenMeshes) -> bytes:
-    """The response for the user. `answer` is that of a resolver, or None if none has responded."""
+    """Turn a resolver's `answer` (None after a timeout) into the response, which never leaks a hidden mesh."""
     if answer is None:
         response = empty_response(query, dns.rcode.SERVFAIL)
         if query.edns >= 0:
             response.use_edns(0, payload=MAX_UDP_SIZE, options=[NO_RESOLVER])
         return response.to_wire()
-    if _reveals(query, answer, hidden):
+    if _leaks_hidden_mesh(query, answer, hidden):
         return empty_response(query, dns.rcode.NXDOMAIN).to_wire()
     return query.id.to_bytes(2) + answer[2:]
 
 
-def _reveals(query: dns.message.Message, answer: bytes, hidden: HiddenMeshes) -> bool:
+def _leaks_hidden_mesh(query: dns.message.Message, answer: bytes, hidden: HiddenMeshes) -> bool:
     """Whether an answer leaks a hidden mesh. Resolvers also answer from /etc/hosts, which has the single-label names
     and the addresses of members, and they follow CNAMEs into the external domains of meshes."""
     question = query.question[0]
-    is_short = len(question.name.labels) == 2
-    networks = hidden.networks if is_short or question.rdtype == RdataType.PTR else ()
+    is_single_label = len(question.name.labels) == 2
+    networks = hidden.networks if is_single_label or question.rdtype == RdataType.PTR else ()
     if not networks and hidden.has_external_name is None:
         return False
     try:
         # A truncated answer may end in the middle of a record. The records that can be read still count.
-        sets = dns.message.from_wire(answer, continue_on_error=True).answer
+        rrsets = dns.message.from_wire(answer, continue_on_error=True).answer
     except (dns.exception.DNSException, ValueError):
         return False
     # The type of a record does not say what it contains: in another class than IN, an A record has no IP address.
-    records = [record for rrset in sets for record in rrset]
+    records = [record for rrset in rrsets for record in rrset]
     targets = [record.target for record in records if isinstance(record, PTR | CNAME)]
     addresses = [ip_address(record.address) for record in records if isinstance(record, A | AAAA)]
     return any(map(hidden.has_name, targets)) or any(each in net for each in addresses for net in networks)

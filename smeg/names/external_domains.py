@@ -23,7 +23,7 @@ class ExternalDomains:
         """The DNS records, by mesh id. A mesh is missing until its documents are loaded."""
         self._members: dict[str, Members] = {}
         self._endpoints: frozenset[str] | None = None
-        """Computed lazily, because most hosts never need it."""
+        """The host names in the members' endpoints. Computed lazily, because most hosts never need them."""
 
     def update(self, message: Message) -> bool:
         """Apply a state update. Returns whether the DNS records or the accepted domains have changed."""
@@ -62,14 +62,15 @@ class ExternalDomains:
         accepted = [domain for domain, its_mesh in self.accepted.items() if its_mesh == mesh]
         if not accepted or mesh not in self.dns_records:
             return outermost(accepted)
-        narrow = outermost(part for name in self.dns_records[mesh].outside for part in self._accepted_parts(mesh, name))
-        return narrow if len(narrow) <= MAX_DOMAINS else outermost(accepted)
+        records = self.dns_records[mesh].outside
+        specific = outermost(domain for record in records for domain in self._accepted_domains_of(mesh, record))
+        return specific if len(specific) <= MAX_DOMAINS else outermost(accepted)
 
-    def _accepted_parts(self, mesh: str, name: DnsRecord) -> Iterator[str]:
-        if self.mesh_of(name.base) == mesh:
-            yield name.base
-        elif not name.is_exact:
-            yield from (each for each, its in self.accepted.items() if its == mesh and is_within(each, name.base))
+    def _accepted_domains_of(self, mesh: str, record: DnsRecord) -> Iterator[str]:
+        if self.mesh_of(record.base) == mesh:
+            yield record.base
+        elif not record.is_exact:
+            yield from (each for each, owner in self.accepted.items() if owner == mesh and is_within(each, record.base))
 
 
 def endpoint_names(meshes: Iterable[Members]) -> frozenset[str]:

@@ -33,7 +33,7 @@ from smeg.names.exit_queries import HiddenMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh
 
 _DNSSEC_TYPES = (RdataType.RRSIG, RdataType.NSEC, RdataType.NSEC3)
-_HINTS = (ParamKey.IPV4HINT, ParamKey.IPV6HINT)
+_ADDRESS_HINTS = (ParamKey.IPV4HINT, ParamKey.IPV6HINT)
 
 
 class ToUpstream(Struct, frozen=True):
@@ -93,7 +93,7 @@ class ToSplitDns(Struct, frozen=True):
     domain: DnsRecord
 
     def rewrite_answer(self, answer: bytes | None, tcp: bool) -> bytes:
-        """SERVFAIL if the server timed out, or if its answer is malformed."""
+        """Translate the addresses in the answer. SERVFAIL if the server timed out, or its answer is malformed."""
         query = self.query
         try:
             response = dns.message.from_wire(answer or b"", raise_on_truncation=True)
@@ -122,16 +122,16 @@ class ToSplitDns(Struct, frozen=True):
             is_same_lan = self.mesh.is_reached_directly(self.domain.target)
             return record if is_same_lan or self.mesh.routes_to(IPv6Address(record.address)) else None
         if isinstance(record, SVCBBase):
-            return _without_hints(record)
+            return _without_address_hints(record)
         return None if record.rdtype in _DNSSEC_TYPES else record
 
 
 ForwardedQuery = ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToExit | ToOriginalServer
 
 
-def _without_hints(record: SVCBBase) -> Rdata:
-    params = {key: value for key, value in record.params.items() if key not in _HINTS}
+def _without_address_hints(record: SVCBBase) -> Rdata:
+    params = {key: value for key, value in record.params.items() if key not in _ADDRESS_HINTS}
     mandatory = params.pop(ParamKey.MANDATORY, None)
-    if mandatory is not None and (keys := [key for key in mandatory.keys if key not in _HINTS]):
+    if mandatory is not None and (keys := [key for key in mandatory.keys if key not in _ADDRESS_HINTS]):
         params[ParamKey.MANDATORY] = MandatoryParam(keys)
     return type(record)(record.rdclass, record.rdtype, record.priority, record.target, params)

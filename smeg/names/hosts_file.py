@@ -59,8 +59,8 @@ def with_names(
     """
     lines = BytesIO(file).readlines()
     foreign_parts = _foreign_parts(lines, meshes or {}, written - own_lines(file))
-    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_names(foreign_parts)}
-    wanted = list(_lines(names, taken, resolvable, zone))
+    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_host_names(foreign_parts)}
+    wanted = list(_new_lines(names, taken, resolvable, zone))
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
     missing = {tuple(line.split()): line for line in wanted}
     # A reverse lookup finds the first line with an address. If that line is new, the other lines have to follow it.
@@ -94,7 +94,7 @@ def own_lines(file: bytes) -> WrittenLines:
 
 
 def may_be_written(address: Address) -> bool:
-    """The file gets only the private addresses that a mesh can have."""
+    """Whether an address may go into the file: only the private addresses that a mesh can have."""
     return address.packed[0] == 0xFD if address.version == 6 else any(address in network for network in PRIVATE)
 
 
@@ -110,7 +110,7 @@ def without_addresses_in(
     return [(label, mesh, kept) for label, mesh, addresses in names if (kept := usable(addresses, networks))]
 
 
-def _lines(names: Iterable[HostEntry], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:
+def _new_lines(names: Iterable[HostEntry], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:
     for label, mesh, addresses in names:
         short = "" if label in taken or label in resolvable else f" {label}"
         taken.add(label)
@@ -124,13 +124,13 @@ def _line(address: Address, names: str) -> bytes:
 def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: WrittenLines) -> list[bytes]:
     """The part of each line that other tools wrote: the whole line, some of its names, or nothing. `rewritten` are the
     lines of smeg-node that another tool has changed."""
-    block = _unmarked_block(lines)
+    block = _legacy_block(lines)
     outside = (line for number, line in enumerate(lines) if number not in block and _may_have_mesh_address(line))
     short = _short_forms(outside, meshes)
     return [_foreign_part(line, number in block, meshes, short, rewritten) for number, line in enumerate(lines)]
 
 
-def _unmarked_block(lines: list[bytes]) -> range:
+def _legacy_block(lines: list[bytes]) -> range:
     """The numbers of the lines between `BEGIN` and `END`. Empty if a line there has another format than smeg-node's,
     because then any of them may belong to another tool."""
     comments = {b" ".join(line.split()): number for number, line in enumerate(lines) if line.startswith(b"#")}
@@ -145,9 +145,9 @@ def _short_forms(lines: Iterable[bytes], meshes: MeshZones) -> _ShortForms:
     found: _ShortForms = {}
     for line in lines:
         text, _, comment = line.partition(b"#")
-        address, full = _full_names(text, meshes)
-        if full:
-            found.setdefault((address, comment.strip()), set()).update(name.partition(b".")[0] for name in full)
+        address, fqdns = _address_and_fqdns(text, meshes)
+        if fqdns:
+            found.setdefault((address, comment.strip()), set()).update(name.partition(b".")[0] for name in fqdns)
     return found
 
 
@@ -161,9 +161,9 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
     marked = in_block or comment.strip().lower() == OWN_COMMENT
     if marked and _is_own_format(words, min_dots=1):
         return b""
-    address, full = _full_names(text, meshes)
+    address, fqdns = _address_and_fqdns(text, meshes)
     # Another tool may have joined lines with the same address, or given each name a line of its own.
-    own = full | {name.partition(b".")[0] for name in full} | short.get((address, comment.strip()), set())
+    own = fqdns | {name.partition(b".")[0] for name in fqdns} | short.get((address, comment.strip()), set())
     foreign = [name for name in words[1:] if name.lower() not in own and (words[0], name) not in rewritten]
     if foreign == words[1:]:
         return line
@@ -173,18 +173,18 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
     return b" ".join(kept) + b"\n" if kept else b""
 
 
-def _full_names(text: bytes, meshes: MeshZones) -> tuple[Address | None, set[bytes]]:
+def _address_and_fqdns(text: bytes, meshes: MeshZones) -> tuple[Address | None, set[bytes]]:
     """The address of a line, and its names that are in the zones of the mesh with this address."""
     words = text.lower().split()
-    address = _address(words[0]) if words else None
+    address = _parse_mesh_address(words[0]) if words else None
     zones = next((zones for mesh, zones in meshes.items() if address is not None and address in mesh), ())
-    ends = tuple(f".{zone}".encode() for zone in zones)
-    return address, {word for word in words if word.endswith(ends)}
+    suffixes = tuple(f".{zone}".encode() for zone in zones)
+    return address, {word for word in words if word.endswith(suffixes)}
 
 
 def _is_own_format(words: list[bytes], min_dots: int = 2) -> bool:
     """Whether these words are a complete line as smeg-node writes it, in any zone: `fd51::1 web.home.smeg web`."""
-    if len(words) not in (2, 3) or _address(words[0]) is None or words[1].count(b".") < min_dots:
+    if len(words) not in (2, 3) or _parse_mesh_address(words[0]) is None or words[1].count(b".") < min_dots:
         return False
     return len(words) == 2 or words[2] == words[1].partition(b".")[0]
 
@@ -194,7 +194,7 @@ def _may_have_mesh_address(line: bytes) -> bool:
     return line.lstrip()[:8].lower().startswith(_ADDRESS_PREFIXES)
 
 
-def _address(word: bytes) -> Address | None:
+def _parse_mesh_address(word: bytes) -> Address | None:
     """An address that may be in a mesh; None for anything else."""
     with suppress(ValueError):
         if _may_have_mesh_address(word):
@@ -203,7 +203,7 @@ def _address(word: bytes) -> Address | None:
     return None
 
 
-def _names(lines: Iterable[bytes]) -> Iterator[str]:
+def _host_names(lines: Iterable[bytes]) -> Iterator[str]:
     """All names in these lines."""
     for line in lines:
         yield from (name.decode("latin-1").lower() for name in line.partition(b"#")[0].split()[1:])

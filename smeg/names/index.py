@@ -53,7 +53,7 @@ class MeshNames:
         removed = [self.members[key] for key in changed if key in self.members]
         added = [members[key] for key in changed if key in members]
         for member in removed:
-            self._forget(member)
+            self._unindex(member)
         for member in added:
             self._index(member)
         self.members = members
@@ -107,8 +107,8 @@ class MeshNames:
 
     def _sole_holder(self, name: str) -> NodeKey | None:
         """The member that had a name first, if the name resolves to it alone."""
-        first = name_keepers(self.members, self._names.get(name, ()))
-        return first[0] if len(first) == 1 and self.members_named(name) == (first[0],) else None
+        keepers = name_keepers(self.members, self._names.get(name, ()))
+        return keepers[0] if len(keepers) == 1 and self.members_named(name) == (keepers[0],) else None
 
     def devices_named(self, label: str) -> tuple[IPv6Address, ...]:
         """The devices to which a label resolves, if it resolves to no member."""
@@ -157,7 +157,7 @@ class MeshNames:
         for table, label in self._entries(member):
             table.setdefault(label, set()).add(member.key)
 
-    def _forget(self, member: Member) -> None:
+    def _unindex(self, member: Member) -> None:
         del self._ids[node_id(member.key)]
         for table, label in self._entries(member):
             table[label].discard(member.key)

@@ -18,7 +18,7 @@ from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SubnetHost
 from smeg.names.index import MeshNames
 
 _SHARD_BITS = MAX_SHARDS.bit_length() - 1
-"""Routes up to this prefix length are slices of the default route."""
+"""Routes up to this prefix length are shards of the default route, which is split among exit nodes."""
 
 
 class NamedMesh:
@@ -87,7 +87,7 @@ class NamedMesh:
             return (self.index.canonical(key),)
         if isinstance(address, IPv6Address):
             return self.index.device_labels(address)
-        return next((self.labels_at(device) for device, its in self.facts.device_ipv4.items() if its == address), ())
+        return next((self.labels_at(device) for device, ipv4 in self.facts.device_ipv4.items() if ipv4 == address), ())
 
     def _member_at(self, address: IPv4Address) -> NodeKey | None:
         publishers = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
@@ -109,11 +109,11 @@ class NamedMesh:
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
 
     def is_own_name(self, label: str) -> bool:
-        here = filter(self.is_local, self.index.members_named(label))
-        return any(self.index.members[key].record.name == label for key in here)
+        own_keys = filter(self.is_local, self.index.members_named(label))
+        return any(self.index.members[key].record.name == label for key in own_keys)
 
     def is_reached_directly(self, target: NodeKey | SubnetHost) -> bool:
-        """Whether the clients of this zone reach the target without the mesh."""
+        """Whether those who query this zone reach the target without the mesh."""
         return not self._for_devices and self.is_local(target)
 
     def server_addresses(self, server: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
@@ -141,6 +141,6 @@ class NamedMesh:
         for machine in (SubnetHost(site, address) for site in sites):
             if self.is_reached_directly(machine):
                 return address
-            if (in_range := self.facts.sites.in_range(machine)) is not None:
-                return in_range
+            if (translated := self.facts.sites.in_range(machine)) is not None:
+                return translated
         return address

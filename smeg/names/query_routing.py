@@ -138,7 +138,7 @@ def _for_container(raw: bytes, container: Container) -> Choice:
     if not isinstance(query, dns.message.Message):
         return Reply(query)
     name = labels_of(query.question[0].name)
-    # The daemon's checks arrive here if the host's resolver runs in a container.
+    # The daemon's test lookups arrive here if the host's resolver runs in a container.
     choice = None if is_test_name(name) else _in_accepted_domain(query, container.zone)
     if isinstance(choice, Reply | ToSplitDns) or (choice is not None and container.has_upstream):
         return choice
@@ -157,7 +157,7 @@ def _for_device(raw: bytes, device: Device) -> Choice:
         return choice
     if choice is None and device.names.has(query):
         return FromZone()
-    if _is_multicast_name(query):
+    if _is_mdns_name(query):
         return _error(query, dns.rcode.NXDOMAIN)
     has_record = choice is not None and choice.has_record
     if device.has_exit and not host.is_direct:
@@ -170,7 +170,7 @@ def _for_device(raw: bytes, device: Device) -> Choice:
 
 
 def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSplitDns | ToUpstream | None:
-    """None if the zone has the answer, and for names outside the accepted domains."""
+    """Route a query in an accepted domain. None if the zone has the answer, and for names outside these domains."""
     question = query.question[0]
     labels = labels_of(question.name)
     name, mesh_id = dotted(labels), zone.accepting_mesh(labels)
@@ -186,12 +186,12 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
         return None
     if mesh is not None and record is not None and (forwarded := mesh.dns_records.forwarded(f"{name}.")) is not None:
         return ToSplitDns(query, mesh, forwarded) if record is forwarded else None
-    if _is_multicast_name(query):
+    if _is_mdns_name(query):
         return None if record is not None else _error(query, dns.rcode.NXDOMAIN)
     return ToUpstream(query, record is not None, zone.external.is_endpoint(name))
 
 
-def _is_multicast_name(query: dns.message.Message) -> bool:
+def _is_mdns_name(query: dns.message.Message) -> bool:
     return is_within(dotted(labels_of(query.question[0].name)), "local")
 
 

@@ -11,18 +11,18 @@ from smeg.model.settings.dns_records import DNS_PORT, DnsRecord, SplitDnsOptions
 from smeg.model.settings.setting_kinds import short_list
 
 
-def incomplete_name_warnings(facts: MeshFacts, name: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
-    """`git.web` and `wiki.home` are external domains, but were probably meant to be in the mesh's zone."""
-    if not name.is_outside:
+def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
+    """Warn about names like `git.web` and `wiki.home`: external, but probably meant to be in the mesh's zone."""
+    if not record.is_outside:
         return
-    typed, last = name.key.removesuffix("."), name.base.rpartition(".")[2]
-    if last in facts.settings.dns_records.labels or any(last in names_of(each) for each in facts.members.values()):
-        complete = f"{typed}.{mesh_name}.{zone}"
-    elif last == mesh_name != name.base:
-        complete = f"{typed}.{zone}"
+    typed, tld = record.key.removesuffix("."), record.base.rpartition(".")[2]
+    if tld in facts.settings.dns_records.labels or any(tld in names_of(each) for each in facts.members.values()):
+        fqdn = f"{typed}.{mesh_name}.{zone}"
+    elif tld == mesh_name != record.base:
+        fqdn = f"{typed}.{zone}"
     else:
         return
-    yield f"{typed} is outside the mesh's zone; if you meant {complete}, remove {typed} and add that name"
+    yield f"{typed} is outside the mesh's zone; if you meant {fqdn}, remove {typed} and add that name"
 
 
 def access_denied_warning(members: list[str], server: str, port: int) -> str:
@@ -30,22 +30,22 @@ def access_denied_warning(members: list[str], server: str, port: int) -> str:
     return f"the access rules do not let {short_list(members)} reach the DNS server {server}; {remedy}"
 
 
-def old_version_warnings(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterator[str]:
+def old_version_warnings(facts: MeshFacts, records: Iterable[DnsRecord]) -> Iterator[str]:
     """A warning for each split DNS domain with options that members of release 1.4 ignore."""
-    if not (with_options := [name for name in names if name.forwarding != SplitDnsOptions()]):
+    if not (with_options := [record for record in records if record.forwarding != SplitDnsOptions()]):
         return
-    records = (member.record for member in facts.members.values())
-    older = [each.name for each in records if Since.DNS_RECORDS <= each.protocol < Since.SPLIT_DNS_SERVERS]
-    for name in with_options if older else ():
-        if differences := " and ".join(_differences(facts, name)):
-            yield f"for {name.base}, the older version of smegmesh on {short_list(older)} {differences}"
+    members = (member.record for member in facts.members.values())
+    older = [each.name for each in members if Since.DNS_RECORDS <= each.protocol < Since.SPLIT_DNS_SERVERS]
+    for record in with_options if older else ():
+        if differences := " and ".join(_ignored_options(facts, record)):
+            yield f"for {record.base}, the older version of smegmesh on {short_list(older)} {differences}"
 
 
-def _differences(facts: MeshFacts, name: DnsRecord) -> Iterator[str]:
-    details = name.forwarding
-    if details.port != DNS_PORT:
-        yield f"asks port {DNS_PORT} instead of {details.port}"
-    if details.second is not None:
+def _ignored_options(facts: MeshFacts, record: DnsRecord) -> Iterator[str]:
+    options = record.forwarding
+    if options.port != DNS_PORT:
+        yield f"asks port {DNS_PORT} instead of {options.port}"
+    if options.second is not None:
         yield "never asks the second server"
-    if details.site and set(facts.sites_of(name.target)) != {details.site}:
-        yield f"ignores the site {details.site}, so the names may resolve to machines elsewhere"
+    if options.site and set(facts.sites_of(record.target)) != {options.site}:
+        yield f"ignores the site {options.site}, so the names may resolve to machines elsewhere"

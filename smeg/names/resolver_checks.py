@@ -21,12 +21,12 @@ FAILURE_THRESHOLD = 2
 TIMEOUT_THRESHOLD = 3
 RANDOM_BYTES = 3
 """The length of the random suffix of a test label, which is written in hexadecimal."""
-_LONGEST_DOMAIN = MAX_LENGTH - len(f"{TEST_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
+_MAX_DOMAIN_LENGTH = MAX_LENGTH - len(f"{TEST_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
 _MAX_EXPONENT = 20
 """Caps the exponent. The wait has reached `LONGEST_RETRY` by then."""
 
 
-class _Domain(Struct):
+class _DomainState(Struct):
     due_at: float | None
     failures: int = 0
     """Failed lookups in a row since the last change."""
@@ -39,19 +39,19 @@ class ResolverChecks:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:
-        self._domains: dict[str, _Domain] = {}
+        self._domains: dict[str, _DomainState] = {}
         self.results: dict[str, CheckResult] = {}
         """By domain. A domain is missing until it has succeeded, or has failed often enough to be reported."""
 
     def set_domains(self, domains: Collection[str], now: float) -> None:
         """A domain that is too long for the test label never gets a result."""
-        checkable = (domain for domain in domains if len(domain) <= _LONGEST_DOMAIN)
-        self._domains = {domain: self._domains.get(domain) or _Domain(now) for domain in checkable}
+        checkable = (domain for domain in domains if len(domain) <= _MAX_DOMAIN_LENGTH)
+        self._domains = {domain: self._domains.get(domain) or _DomainState(now) for domain in checkable}
         self.results = {domain: result for domain, result in self.results.items() if domain in domains}
 
     def restart(self, now: float) -> None:
         """Check all domains again."""
-        self._domains = {domain: _Domain(now) for domain in self._domains}
+        self._domains = {domain: _DomainState(now) for domain in self._domains}
 
     def next_lookup(self) -> tuple[float, str] | None:
         """The time and the domain of the next lookup."""
@@ -62,7 +62,7 @@ class ResolverChecks:
         if (state := self._domains.get(domain)) is None:
             return
         if result is CheckResult.FOUND:
-            self._domains[domain], self.results[domain] = _Domain(None), result
+            self._domains[domain], self.results[domain] = _DomainState(None), result
             return
         state.due_at = now + min(FIRST_RETRY * 4 ** min(state.failures, _MAX_EXPONENT), LONGEST_RETRY)
         state.failures, state.failed_at = state.failures + 1, now

@@ -24,7 +24,7 @@ RESOLVER = ""
 """The owner of a name that the host's resolver knew."""
 LOCAL_NETWORK = "local-network"
 """The owner of a name that appeared while this host served DNS. Every other owner is the id of a mesh."""
-_OWNERS = {RESOLVER: ShortNameOwner.RESOLVER, LOCAL_NETWORK: ShortNameOwner.LOCAL_NETWORK}
+_NON_MESH_OWNERS = {RESOLVER: ShortNameOwner.RESOLVER, LOCAL_NETWORK: ShortNameOwner.LOCAL_NETWORK}
 
 
 class Lookup(Enum):
@@ -99,7 +99,7 @@ class ShortNameOwners:
         return self.remembered.get(name.label)
 
     def _forget_unused(self, names: list[MemberName], now: float) -> None:
-        used = {name.label for name in names if self.remembered.get(name.label) in (name.mesh, *_OWNERS)}
+        used = {name.label for name in names if self.remembered.get(name.label) in (name.mesh, *_NON_MESH_OWNERS)}
         self._unused_since = {label: self._unused_since.get(label, now) for label in self.remembered.keys() - used}
         for label, since in list(self._unused_since.items()):
             if now - since >= FORGET_AFTER:
@@ -111,4 +111,4 @@ def _competitor(name: MemberName, owner: str | None, lookup: Lookup | None) -> S
         return ShortNameOwner.UNDECIDED if lookup is Lookup.UNCLEAR else None
     if owner == name.mesh:
         return ShortNameOwner.MEMBER if lookup is Lookup.KNOWN else None
-    return _OWNERS.get(owner, ShortNameOwner.OTHER_MESH)
+    return _NON_MESH_OWNERS.get(owner, ShortNameOwner.OTHER_MESH)

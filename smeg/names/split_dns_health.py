@@ -20,7 +20,6 @@ from smeg.problems.names import SPLIT_DNS_UNRESPONSIVE
 from smeg.schedule import Schedule
 
 PROBE_INTERVAL_SECONDS = 5.0
-"""The time between two probes."""
 FAILED_PROBES = 6
 """Consecutive failed probes until a problem is reported. By then a member that is switched off counts as dead."""
 MONITOR_SECONDS = 300.0
@@ -35,11 +34,12 @@ class Suspect(Struct, eq=False):
     server: DnsServer
     probe_at: float
     until: float = 0.0
+    """When the monitoring ends."""
     failures: int = 0
 
     @property
     def is_in_use(self) -> bool:
-        """Whether the server is in use. False if the domain has changed, or if the mesh has no route to the server."""
+        """Whether the domain still has this server, and the mesh has a route to it."""
         is_current = self.mesh.dns_records.by_key.get(self.domain.key) == self.domain
         return is_current and bool(self.mesh.server_addresses(self.server.host))
 
@@ -62,9 +62,9 @@ class SplitDnsHealth:
         """Discard all failures."""
         self._suspects.clear()
 
-    def query_unanswered(self, to: ToSplitDns, server: DnsServer, now: float) -> None:
-        new = Suspect(to.mesh, to.domain, server, probe_at=now)
-        self._suspects.setdefault((to.mesh.id, to.domain, server), new).until = now + MONITOR_SECONDS
+    def query_unanswered(self, query: ToSplitDns, server: DnsServer, now: float) -> None:
+        suspect = Suspect(query.mesh, query.domain, server, probe_at=now)
+        self._suspects.setdefault((query.mesh.id, query.domain, server), suspect).until = now + MONITOR_SECONDS
 
     def take_due_probes(self, schedule: Schedule) -> list[Suspect]:
         """Reschedule and return the servers to probe now. Each result has to be passed to `record_probe`."""
@@ -75,8 +75,8 @@ class SplitDnsHealth:
                 self._drop(each)
         return [each for each in due if each in self._suspects.values()]
 
-    def record_probe(self, suspect: Suspect, is_silent: bool) -> None:
-        if is_silent:
+    def record_probe(self, suspect: Suspect, timed_out: bool) -> None:
+        if timed_out:
             suspect.failures += 1
         else:
             self._drop(suspect)

@@ -19,7 +19,6 @@ MIN_FAILED_NAMES = 10
 """Before the first success, the probe queries the root zone. Some working servers refuse that, so a refusal counts only
 if this many different names have failed, too."""
 PROBE_INTERVAL_SECONDS = 5.0
-"""The time between two probes."""
 
 
 class UpstreamHealth:
@@ -27,11 +26,10 @@ class UpstreamHealth:
 
     def __init__(self) -> None:
         self.is_down = False
-        """Whether the servers count as down."""
         self._failures = 0
-        self._failing_since = self._test_at = 0.0
-        self._root = dns.message.make_query(".", RdataType.NS)
-        self._last_success: dns.message.Message = self._root
+        self._failing_since = self._probe_at = 0.0
+        self._root_query = dns.message.make_query(".", RdataType.NS)
+        self._last_success: dns.message.Message = self._root_query
         self._failed_names: set[str] = set()
         self._last_failure: dns.message.Message = self._last_success
 
@@ -42,6 +40,7 @@ class UpstreamHealth:
     def record(
         self, query: dns.message.Message, is_resolved: bool, asked_at: float, now: float, is_refused: bool = False
     ) -> None:
+        """Count the result of a forwarded query or a probe. Only a failed probe can set `is_down`."""
         if is_resolved:
             self.forget()
             self._last_success = query
@@ -54,11 +53,12 @@ class UpstreamHealth:
             if len(self._failed_names) < MIN_FAILED_NAMES:
                 self._failed_names.update(str(question.name) for question in query.question)
         elif self._failures > MIN_FAILURES and now - self._failing_since >= MIN_FAILING_SECONDS:
-            self.is_down |= not (is_refused and query is self._root) or len(self._failed_names) >= MIN_FAILED_NAMES
+            is_root_refused = is_refused and query is self._root_query
+            self.is_down |= not is_root_refused or len(self._failed_names) >= MIN_FAILED_NAMES
 
     def take_due_probes(self, schedule: Schedule) -> list[dns.message.Message]:
         """Reschedule and return the probes to send now. Their results have to be passed to `record`, too."""
-        if self._failures < MIN_FAILURES or not schedule.is_due(self._test_at):
+        if self._failures < MIN_FAILURES or not schedule.is_due(self._probe_at):
             return []
-        self._test_at = schedule.now + PROBE_INTERVAL_SECONDS
+        self._probe_at = schedule.now + PROBE_INTERVAL_SECONDS
         return [self._last_success, self._last_failure]

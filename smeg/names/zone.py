@@ -38,7 +38,7 @@ from smeg.names.named_mesh import NamedMesh
 from smeg.names.zone_meshes import APEX, SHORT_LABEL, Name, ZoneMeshes, dotted, is_test_name, reverse_name
 from smeg.replacing import replace
 
-_REVERSE: Name = ("ip6", "arpa")
+_REVERSE_IPV6: Name = ("ip6", "arpa")
 _REVERSE_IPV4: Name = ("in-addr", "arpa")
 _ADDRESS_LABELS = 32
 """Labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
@@ -99,8 +99,8 @@ class Zone(ZoneMeshes):
             return self._find_external(mesh_id, name)
         if name[-len(self.apex) :] == self.apex:
             return self._find_by_name(name[: -len(self.apex)])
-        if name[-2:] == _REVERSE:
-            return self._reverse(name[:-2])
+        if name[-2:] == _REVERSE_IPV6:
+            return self._reverse_ipv6(name[:-2])
         return self._reverse_ipv4(name) if name[-2:] == _REVERSE_IPV4 else None
 
     def reverse_zones(self, mesh: str) -> tuple[str, ...]:
@@ -112,14 +112,12 @@ class Zone(ZoneMeshes):
     # Forward look-ups.
 
     def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
-        mesh, dns_records = self.started.get(mesh_id), self.external.find(dotted(name))
+        mesh, record = self.started.get(mesh_id), self.external.find(dotted(name))
         if mesh is not None and is_test_name(name):
             return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
-        if mesh is None or dns_records is None or dns_records.is_forwarded:
+        if mesh is None or record is None or record.is_forwarded:
             return None
-        return replace(
-            self._with_addresses(mesh.addresses_of(dns_records.target)), apex=tuple(dns_records.base.split("."))
-        )
+        return replace(self._with_addresses(mesh.addresses_of(record.target)), apex=tuple(record.base.split(".")))
 
     def _find_by_name(self, name: Name) -> LookupResult:
         match name:
@@ -134,7 +132,7 @@ class Zone(ZoneMeshes):
         mesh = self._mesh_named(name[-1])
         if mesh is None:
             return LookupResult(self.apex, exists=False)
-        return replace(self._in_mesh(mesh, name[:-1]), apex=(name[-1], *self.apex))
+        return replace(self._find_in_mesh(mesh, name[:-1]), apex=(name[-1], *self.apex))
 
     def _short_name(self, label: str) -> LookupResult:
         mesh = self.started.get(self._short_names.get(label, ""))
@@ -142,18 +140,14 @@ class Zone(ZoneMeshes):
             return LookupResult(self.apex, cname=(label, self._mesh_label(mesh), *self.apex))
         return LookupResult(self.apex, exists=False)
 
-    def _in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
+    def _find_in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
         """An admin's exact record takes precedence over the names of members, and those over a wildcard record."""
-        key = dotted(name)
-        found, dns_records = (
-            self._automatic_records(mesh, name),
-            mesh.dns_records.covering(key) if len(name) > 1 else None,
-        )
-        if dns_records is not None and (dns_records.is_exact or not found.exists):
-            found = self._with_addresses(mesh.addresses_of(dns_records.target))
-        if not found.exists and (
-            key in mesh.dns_records.parents or any(key == site for site, _ in mesh.facts.sites.ranges)
-        ):
+        key, found = dotted(name), self._automatic_records(mesh, name)
+        record = mesh.dns_records.covering(key) if len(name) > 1 else None
+        if record is not None and (record.is_exact or not found.exists):
+            found = self._with_addresses(mesh.addresses_of(record.target))
+        sites = (site for site, _ in mesh.facts.sites.ranges)
+        if not found.exists and (key in mesh.dns_records.parents or key in sites):
             # Resolvers take NXDOMAIN to mean that there are no names below, either (RFC 8020).
             return LookupResult(self.apex)
         return found
@@ -194,7 +188,7 @@ class Zone(ZoneMeshes):
         records = _address_records(mesh.addresses(keys))
         descriptions = [text.encode() for key in keys if (text := mesh.index.members[key].record.profile.description)]
         if descriptions:
-            records["TXT"] = tuple(Texts(_strings(text)) for text in dict.fromkeys(descriptions))
+            records["TXT"] = tuple(Texts(_txt_strings(text)) for text in dict.fromkeys(descriptions))
         return LookupResult(self.apex, records=records)
 
     def _service_records(
@@ -221,9 +215,9 @@ class Zone(ZoneMeshes):
 
     # Reverse look-ups.
 
-    def _reverse(self, name: Name) -> LookupResult | None:
+    def _reverse_ipv6(self, name: Name) -> LookupResult | None:
         digits = "".join(reversed(name))
-        apex = (*name[-_PREFIX_LABELS:], *_REVERSE)
+        apex = (*name[-_PREFIX_LABELS:], *_REVERSE_IPV6)
         mesh = next((mesh for mesh in self.started.values() if reverse_zone(overlay_prefix(mesh.id)) == apex), None)
         if mesh is None:
             return None
@@ -238,7 +232,7 @@ class Zone(ZoneMeshes):
             prefix = int(digits, 16)
             addresses = (*(member.address for member in index.members.table.values()), *index.devices)
             return LookupResult(apex, exists=any(int(each) >> missing_bits == prefix for each in addresses))
-        return self._pointer(mesh, IPv6Address(int(digits, 16)), apex) or LookupResult(apex, exists=False)
+        return self._ptr_record(mesh, IPv6Address(int(digits, 16)), apex) or LookupResult(apex, exists=False)
 
     def _reverse_ipv4(self, name: Name) -> LookupResult | None:
         """Outside the `reverse_zones`, each address in use is a zone of its own."""
@@ -249,17 +243,17 @@ class Zone(ZoneMeshes):
                     return LookupResult(apex, records={"NS": (Target(self.server),)})
                 # A part of an address must not get NXDOMAIN, because there may be names below it (RFC 8020).
                 missing = LookupResult(apex, exists=len(name) == len(apex) + 1)
-                return self._ipv4_pointer([self.started[mesh_id]], name, apex) or missing
-        return self._ipv4_pointer(self.started.values(), name, name)
+                return self._ipv4_ptr_record([self.started[mesh_id]], name, apex) or missing
+        return self._ipv4_ptr_record(self.started.values(), name, name)
 
-    def _ipv4_pointer(self, meshes: Iterable[NamedMesh], name: Name, apex: Name) -> LookupResult | None:
+    def _ipv4_ptr_record(self, meshes: Iterable[NamedMesh], name: Name, apex: Name) -> LookupResult | None:
         try:
             address = IPv4Address(dotted(name[-3::-1]))
         except ValueError:
             return None
-        return next(filter(None, (self._pointer(mesh, address, apex) for mesh in meshes)), None)
+        return next(filter(None, (self._ptr_record(mesh, address, apex) for mesh in meshes)), None)
 
-    def _pointer(self, mesh: NamedMesh, address: IPv4Address | IPv6Address, apex: Name) -> LookupResult | None:
+    def _ptr_record(self, mesh: NamedMesh, address: IPv4Address | IPv6Address, apex: Name) -> LookupResult | None:
         if not (labels := mesh.labels_at(address)):
             return None
         return LookupResult(apex, records={"PTR": (Target((*labels, self._mesh_label(mesh), *self.apex)),)})
@@ -284,5 +278,5 @@ def _address_records(addresses: tuple[IPv4Address | IPv6Address, ...]) -> dict[s
     return {kind: data for kind, data in records.items() if data}
 
 
-def _strings(text: bytes) -> tuple[bytes, ...]:
+def _txt_strings(text: bytes) -> tuple[bytes, ...]:
     return tuple(text[at : at + _MAX_TXT_STRING] for at in range(0, len(text), _MAX_TXT_STRING))

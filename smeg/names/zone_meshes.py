@@ -33,9 +33,9 @@ class ZoneMeshes:
         """The meshes that have started, by id, in the order of their start."""
         self._short_names: Mapping[str, str] = {}
         self._routed_ipv4: Mapping[str, IPv4Network] = {}
-        self._snapshots = 0
+        self._update_count = 0
         self.version = 0
-        """Incremented whenever an answer changes."""
+        """Incremented when an answer changes. It is the SOA serial, and invalidates cached answers."""
 
     @property
     def server(self) -> Name:
@@ -65,14 +65,14 @@ class ZoneMeshes:
                 self.started.pop(mesh_id, None)
             case _:
                 return
-        self._snapshots += 1
+        self._update_count += 1
         if changed:
             self.version += 1
 
     @property
     def revision(self) -> tuple[int, int]:
-        """While this value stays the same, no record of the zone changes."""
-        return self.version, self._snapshots
+        """Like `version`, but also changes with every state update, even one that affects no answer."""
+        return self.version, self._update_count
 
     def _mesh(self, mesh_id: str) -> NamedMesh:
         if mesh_id not in self._meshes:
@@ -85,7 +85,7 @@ class ZoneMeshes:
         return address.is_loopback or any(address in network for network in networks)
 
     def accepting_mesh(self, name: Name) -> str | None:
-        """The id of the mesh for which this host accepts the name's external domain. None within a mesh's own zone."""
+        """The id of the mesh that this host lets define names in this external domain. None in a mesh's own zone."""
         mesh_id = self.external.mesh_of(dotted(name)) if self.external.accepted else None
         if mesh_id is None:
             return None
@@ -144,18 +144,15 @@ class ZoneMeshes:
         """For the hosts file, the non-wildcard DNS records that have no single-label form: FQDN and addresses."""
         for mesh in self.started.values():
             mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
-            for key, dns_records in mesh.dns_records.by_key.items():
-                is_in_force = not dns_records.is_outside or (
-                    self.accepting_mesh(tuple(dns_records.base.split("."))) == mesh.id
-                    and self.external.find(dns_records.base)
+            for key, record in mesh.dns_records.by_key.items():
+                is_in_force = not record.is_outside or (
+                    self.accepting_mesh(tuple(record.base.split("."))) == mesh.id and self.external.find(record.base)
                 )
-                if dns_records.is_exact and "." in key and is_in_force:
-                    yield full_name(key, mesh_zone), mesh.addresses_of(dns_records.target)
+                if record.is_exact and "." in key and is_in_force:
+                    yield full_name(key, mesh_zone), mesh.addresses_of(record.target)
 
     def given_names(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
-        return (
-            (mesh, dns_records) for mesh in self.started.values() for dns_records in mesh.dns_records.by_key.values()
-        )
+        return ((mesh, record) for mesh in self.started.values() for record in mesh.dns_records.by_key.values())
 
     def _mesh_named(self, label: str) -> NamedMesh | None:
         """The mesh with this id or name. A name that two meshes have resolves to neither, so that a mesh that is joined

@@ -72,6 +72,6 @@ def own_chain(own: NodeKey, policy: RoutePolicy, meshes: Mapping[str, RoutedMesh
     if not policy.general.exit:
         return ExitChain(is_open=True)
     next_exit = max((mesh.received.configured_exit_id for mesh in meshes.values()), default="") or policy.general.exit
-    known = (each for mesh in sorted(meshes) for each in meshes[mesh].received.chains.items())
-    its_chain = next((chain for key, chain in known if node_id(key) == next_exit), ExitChain())
-    return chain_through(node_id(own), next_exit, its_chain)
+    chains = (each for mesh in sorted(meshes) for each in meshes[mesh].received.chains.items())
+    upstream_chain = next((chain for key, chain in chains if node_id(key) == next_exit), ExitChain())
+    return chain_through(node_id(own), next_exit, upstream_chain)

@@ -35,7 +35,7 @@ def annex_bodies(
     mesh: str,
     advertisements: Mapping[IPv6Network, Advertisement],
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]],
-    seed: Secret,
+    identity: Secret,
 ) -> dict[str, bytes]:
     """This node's annexes in a mesh, by label: its signed advertisements, and the certificates for their hops."""
     proofs = {
@@ -47,13 +47,13 @@ def annex_bodies(
     # certificates does not count.
     found = dict(sorted(proofs.items()))
     for prefix, advertisement in sorted(advertisements.items()):
-        found[f"{_ADVERTISEMENT_LABEL_PREFIX}{prefix}"] = _pack_what_fits(
-            [sign_route(route, prefix, mesh, seed) for route in advertisement.routes]
+        found[f"{_ADVERTISEMENT_LABEL_PREFIX}{prefix}"] = _pack_within_limit(
+            [sign_route(route, prefix, mesh, identity) for route in advertisement.routes]
         )
     return found
 
 
-def _pack_what_fits(routes: list[AdvertisedRoute]) -> bytes:
+def _pack_within_limit(routes: list[AdvertisedRoute]) -> bytes:
     """Pack as many routes as fit into one annex. Those whose mask covers the most of the prefix come first."""
     kept: list[AdvertisedRoute] = []
     for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):

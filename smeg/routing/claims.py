@@ -36,11 +36,11 @@ UNKNOWN_AGE = 10**9
 class _Claim(Struct):
     since: float | None
     """When this node made the claim, in monotonic seconds; None until it has all documents."""
-    seconds: int = 0
-    """The age that this node publishes; 0 without a competitor."""
+    published_age: int = 0
+    """In seconds; 0 without a competitor."""
     outranked_since: float | None = None
     """Since when a competitor has been the holder."""
-    began: int = 0
+    configured_at: int = 0
     """When the user configured the claim, in seconds since 1970; 0 if the node chose it automatically."""
 
 
@@ -60,10 +60,10 @@ class OwnClaims:
 
     def begin(self, claim: str, wall: int) -> None:
         """Record a user-configured claim with its start time, as it may be much newer than the membership."""
-        self._claims[claim] = _Claim(None, began=wall)
+        self._claims[claim] = _Claim(None, configured_at=wall)
 
     def inherit(self, claim: str, members: Members, own: Mapping[str, Annex], wall: int, now: float) -> None:
-        """Record a claim from this node's published annexes (`own`), unless it is known. An automatic claim counts as
+        """Record a claim from this node's published annexes (`own`), unless it is known. An automatic claim is as
         old as the membership, by this host's clock. That age is known only for a node that joined with an invite."""
         if claim not in self._claims:
             certified = members[self._own].certified
@@ -71,13 +71,14 @@ class OwnClaims:
             began = seniority.held_for(own, seniority.start_of(claim))
             if 0 < began <= wall:
                 age = max(wall - began, 1)
-            self._claims[claim] = _Claim(now - (max(age, TENTATIVE_SECONDS) if age > 0 else UNKNOWN_AGE), began=began)
+            assumed_age = max(age, TENTATIVE_SECONDS) if age > 0 else UNKNOWN_AGE
+            self._claims[claim] = _Claim(now - assumed_age, configured_at=began)
 
-    def set_claims(self, claims: Collection[str], knows_all: bool, now: float) -> None:
-        """Replace the set of current claims. `knows_all`: whether this node has all documents of the mesh."""
+    def set_claims(self, claims: Collection[str], is_synced: bool, now: float) -> None:
+        """Replace the set of current claims. `is_synced`: whether this node has all documents of the mesh."""
         self._claims = {claim: self._claims.get(claim) or _Claim(None) for claim in claims}
         for state in self._claims.values():
-            if state.since is None and knows_all:
+            if state.since is None and is_synced:
                 state.since = now
 
     def is_tentative(self, claim: str, now: float) -> bool:
@@ -90,7 +91,7 @@ class OwnClaims:
         """Apply the table above, and update the claim's published age. Returns whether this node keeps the claim."""
         state = self._claims[conflict.claim]
         if not conflict.competitors:
-            state.seconds, state.outranked_since = 0, None
+            state.published_age, state.outranked_since = 0, None
             return True
         if state.since is None or self.is_tentative(conflict.claim, now):
             return False
@@ -99,9 +100,9 @@ class OwnClaims:
         best_rank = min((-seniority.held_for(annexes[key], conflict.claim), key) for key in conflict.competitors)
         competitor_age = -best_rank[0]
         # A competitor that was offline has kept counting, while this node's published age stood still.
-        if not state.seconds or state.seconds <= competitor_age < age - MARGIN:
-            state.seconds = age
-        if best_rank < (-state.seconds, self._own):
+        if not state.published_age or state.published_age <= competitor_age < age - MARGIN:
+            state.published_age = age
+        if best_rank < (-state.published_age, self._own):
             return False
         if conflict.holder is None:
             state.outranked_since = None
@@ -112,8 +113,9 @@ class OwnClaims:
 
     def published_values(self) -> dict[str, int]:
         """The values to publish: the age of each contested claim, and the start of each configured claim."""
-        starts = {seniority.start_of(claim): state.began for claim, state in self._claims.items() if state.began}
-        return starts | {claim: state.seconds for claim, state in self._claims.items() if state.seconds}
+        claims = self._claims.items()
+        starts = {seniority.start_of(claim): state.configured_at for claim, state in claims if state.configured_at}
+        return starts | {claim: state.published_age for claim, state in claims if state.published_age}
 
     def next_check(self) -> float | None:
         """When to call `try_keep` again, even if nothing changes."""

@@ -30,7 +30,7 @@ class ConfiguredAddress:
         self._own = own
         self.address: IPv4Address | None = None
         self.nodes = m.MembersChanged(mesh, Members())
-        """Used to name the address's current holder, which need not be a member."""
+        """All known nodes, to name the address's current holder, which need not be a member."""
         self.retry_at = 0.0
 
     @property
@@ -44,13 +44,13 @@ class ConfiguredAddress:
     def is_free(self, taken: Collection[int], now: float) -> bool:
         return bool(self.number) and self.number not in taken and now >= self.retry_at
 
-    def problem(self, held: int, facts: MeshFacts) -> Problem | None:
-        """Why this node lacks the configured address, if it does. `held` is its actual host number, or 0."""
-        if self.address is None or 0 < held == self.number:
+    def problem(self, actual: int, facts: MeshFacts) -> Problem | None:
+        """Why this node lacks the configured address, if it does. `actual` is its actual host number, or 0."""
+        if self.address is None or 0 < actual == self.number:
             return None
         if not self.number:
             return problems.address_out_of_range(self.address, facts.network)
-        if not held and not facts.has_ipv4_for_all:
+        if not actual and not facts.has_ipv4_for_all:
             return problems.address_unused(facts.network[self.number])
         if not (others := facts.numbers.publishers.get(self.number, frozenset()) - {self._own}):
             return None

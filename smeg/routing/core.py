@@ -2,8 +2,8 @@
 
 `handle` stores the latest inputs of each mesh in its `RoutedMesh`. Then `act` takes these steps:
 
-1. `_receive` verifies the advertisements in the members' annexes, and passes the valid ones to the `PathVector`. A dead
-   member's advertisements are dropped, so the failure of a bridge acts as a withdrawal.
+1. `_verify_advertisements` verifies the advertisements in the members' annexes, and passes the valid ones to the
+   `PathVector`. A dead member's advertisements are dropped, so the failure of a bridge acts as a withdrawal.
 2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops.
 3. `_update_offers` withholds this node's *offers* (its subnets and exit node service) that do not work.
 4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
@@ -72,11 +72,9 @@ class RoutingTable(Scheduled):
         """The meshes whose input has changed."""
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
         """Reports for meshes that are not known yet, because a restarted actor gets its inputs in any order."""
-        self._overlays: frozenset[IPv6Network] = frozenset()
+        self._mesh_prefixes: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
-
-    # The interface of `smeg.core`.
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -96,8 +94,8 @@ class RoutingTable(Scheduled):
                 routed.ipv4.set_down(message.down, now)
                 routed.faulty_exits.down = message.down
             case m.TunnelsPolled(mesh) if mesh in self._meshes:
-                has_lost_member = self._meshes[mesh].unusable.set_tunnels(message)
-                if has_lost_member:
+                became_unusable = self._meshes[mesh].unusable.set_tunnels(message)
+                if became_unusable:
                     self._mark_changed(mesh).received.set_pruned(self._meshes[mesh].unusable.keys, now)
             case m.OwnCertificates():
                 self._mark_changed(message.mesh).own_certificates = message.certificates
@@ -134,7 +132,7 @@ class RoutingTable(Scheduled):
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        self._receive_all(schedule.now)
+        self._verify_changed_meshes(schedule.now)
         self._changed_meshes = self._poll_timers(schedule)
         self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
@@ -222,22 +220,22 @@ class RoutingTable(Scheduled):
 
     # Received advertisements.
 
-    def _receive_all(self, now: float) -> None:
+    def _verify_changed_meshes(self, now: float) -> None:
         """Check the advertisements in the meshes that have changed."""
-        overlays = frozenset(map(overlay_prefix, self._meshes))
-        if overlays != self._overlays:
+        prefixes = frozenset(map(overlay_prefix, self._meshes))
+        if prefixes != self._mesh_prefixes:
             # No route may cover an own mesh, so joining or leaving one affects all others.
-            self._overlays = overlays
+            self._mesh_prefixes = prefixes
             self._changed_meshes |= self._meshes.keys()
         for mesh in sorted(self._changed_meshes & self._meshes.keys()):
-            self._receive(mesh, now)
+            self._verify_advertisements(mesh, now)
         if any(routed.received.proofs_changed for routed in self._meshes.values()):
             for routed in self._meshes.values():
                 routed.received.proofs_changed = False
                 # Advertisements that are re-advertised may need the new certificates.
                 routed.must_publish = True
 
-    def _receive(self, mesh: str, now: float) -> None:
+    def _verify_advertisements(self, mesh: str, now: float) -> None:
         routed = self._meshes[mesh]
         if not routed.is_member:
             return
@@ -247,7 +245,7 @@ class RoutingTable(Scheduled):
         routed.update_ipv4(reached(self._policy.shares, self._health.lost), self._policy.ipv4, self._wall(), now)
         policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
-        changed = routed.received.update(policy, self._overlays, self._grant, self._wall(), now)
+        changed = routed.received.update(policy, self._mesh_prefixes, self._grant, self._wall(), now)
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
         self._table.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))
         for node, advertisements in changed.items():
@@ -274,7 +272,7 @@ class RoutingTable(Scheduled):
     def _update_offers(self) -> set[IPv6Network]:
         """Decide in each mesh which offers to withhold. Returns the prefixes for which that has changed."""
         exit_failure = ""
-        if self._lacks_exit() and not self._policy.or_direct:
+        if self._lacks_upstream_exit() and not self._policy.or_direct:
             exit_failure = LOOP if any(routed.received.looping for routed in self._meshes.values()) else NO_EXIT
         chain = own_chain(self._own, self._policy, self._meshes)
         changed: set[IPv6Network] = set()
@@ -282,8 +280,8 @@ class RoutingTable(Scheduled):
             changed |= routed.update_offers(self._policy, self._health, exit_failure, chain)
         return changed
 
-    def _lacks_exit(self) -> bool:
-        """Whether this node is an exit node that is set to use another one, and has none."""
+    def _lacks_upstream_exit(self) -> bool:
+        """Whether this node is an exit node that is configured to use another one, and has no route to any."""
         return self._policy.is_chained_exit and not self._table.chosen(DEFAULT)
 
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
@@ -326,7 +324,7 @@ class RoutingTable(Scheduled):
             return []
         unsent = self._unsent_routes() if routed.unpublished else frozenset()
         ready = [prefix for prefix in routed.unpublished if prefix not in unsent or prefix not in routed.advertisements]
-        if not (ready or routed.must_publish) or not self._may_publish(routed, schedule):
+        if not (ready or routed.must_publish) or not self._poll_may_publish(routed, schedule):
             return []
         advertisements = routed.publish(ready)
         return [
@@ -352,8 +350,11 @@ class RoutingTable(Scheduled):
         found, own = list(routed.ipv4.problems()), routed.received.members.get(self._own)
         name = own.record.name if own is not None else "NODE"
         for prefix in (*sorted(routed.refused), *map(mapped, sorted(routed.ipv4.refused))):
-            is_offered = any(other.may_offer(prefix) for other in self._meshes.values() if other is not routed)
-            found.append((offer_limited if is_offered else advertise_refused)(unmapped(prefix), routed.name, name))
+            is_allowed_elsewhere = any(
+                other.may_offer(prefix) for other in self._meshes.values() if other is not routed
+            )
+            make_problem = offer_limited if is_allowed_elsewhere else advertise_refused
+            found.append(make_problem(unmapped(prefix), routed.name, name))
         found += [
             self._bridge_problem(unbridged, other)
             for unbridged, other in sorted(self._bridged_by_others)
@@ -361,12 +362,12 @@ class RoutingTable(Scheduled):
         ]
         if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(duplicate_mesh_name(routed.name, mesh))
-        if routed.received.looping and self._lacks_exit():
+        if routed.received.looping and self._lacks_upstream_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
         found += routed.faulty_exits.problems(routed.used_exits())
         return [*found, *routed.received.refused()][:MAX_PROBLEMS]
 
-    def _may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
+    def _poll_may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
         """Whether all meshes have started, or `STARTUP_GRACE` is over."""
         assert routed.started_at is not None
         starting = any(each.position is None for each in self._meshes.values())

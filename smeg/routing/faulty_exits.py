@@ -30,15 +30,15 @@ class FaultyExits:
         self.impaired: dict[NodeKey, str] = {}
         """The reason that each impaired exit node reports."""
         self._names: dict[NodeKey, str] = {}
-        self._answering_dns: frozenset[NodeKey] = frozenset()
+        self._dns_exits: frozenset[NodeKey] = frozenset()
 
     def update(self, received: ReceivedAdvertisements, with_ipv4: Collection[NodeKey]) -> None:
-        """An exit node without an IPv4 address was set up with `advertiseDefaults`, and has no DNS server."""
-        exits = {node: received.members[node].record for node, offers in received.valid().items() if DEFAULT in offers}
+        """Refresh the exit nodes' health. One without IPv4 was set up by `advertiseDefaults`, and has no DNS server."""
+        exits = {node: received.members[node].record for node, routes in received.valid().items() if DEFAULT in routes}
         withheld = withheld_offers(received.members, received.annexes) if exits else {}
         self.impaired = {node: withheld[node][DEFAULT] for node in exits if DEFAULT in withheld.get(node, ())}
         self._names = {node: record.name for node, record in exits.items()}
-        self._answering_dns = frozenset(
+        self._dns_exits = frozenset(
             node for node, record in exits.items() if node in with_ipv4 and record.protocol >= Since.EXIT_DNS
         )
 
@@ -46,7 +46,7 @@ class FaultyExits:
         """The exit node for all DNS queries while the daemon of a `used` one is down; otherwise None."""
         if not self._without_daemon(used):
             return None
-        return min(self._answering_dns - self.down, key=lambda node: (node in self.impaired, node), default=None)
+        return min(self._dns_exits - self.down, key=lambda node: (node in self.impaired, node), default=None)
 
     def problems(self, used: Collection[NodeKey]) -> Iterator[Problem]:
         for node in sorted(self.impaired.keys() & used):
@@ -59,4 +59,4 @@ class FaultyExits:
                 yield EXIT_DAEMON_DOWN.problem(message, name=name)
 
     def _without_daemon(self, used: Collection[NodeKey]) -> list[NodeKey]:
-        return sorted(node for node in used if node in self.down and node in self._answering_dns)
+        return sorted(node for node in used if node in self.down and node in self._dns_exits)

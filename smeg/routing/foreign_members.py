@@ -87,9 +87,9 @@ def _by_mesh(certificates: Iterable[bytes], verifier: Verifier) -> dict[str, dic
     found: dict[str, dict[bytes, Certificate]] = {}
     for raw in certificates:
         try:
-            statement = verifier.read(raw)
+            parsed = verifier.read(raw)
         except RemoteError:
             continue
-        if not isinstance(statement, Record | Remove | Annex):
-            found.setdefault(statement.document.mesh, {})[statement.document.hash] = statement
+        if not isinstance(parsed, Record | Remove | Annex):
+            found.setdefault(parsed.document.mesh, {})[parsed.document.hash] = parsed
     return found

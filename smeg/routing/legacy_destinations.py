@@ -39,11 +39,11 @@ class LegacyDestinations:
         self._members, self._addresses, self._routes = members, addresses, routes
         if is_same:
             return False
-        networks = map(unmapped, sorted((*self._legacy.values(), *self._shared())))
+        networks = map(unmapped, sorted((*self._legacy.values(), *self._legacy_subnets())))
         last, self.networks = self.networks, tuple(each for each in networks if isinstance(each, IPv4Network))
         return last != self.networks
 
-    def _shared(self) -> Iterator[IPv6Network]:
+    def _legacy_subnets(self) -> Iterator[IPv6Network]:
         """The subnets of the legacy members, without the more specific ones that newer members share."""
         newer = [route.prefix for route in self._routes if route.via not in self._legacy]
         for network in (route.prefix for route in self._routes if route.via in self._legacy):

@@ -50,11 +50,11 @@ class MemberAdvertisements:
     """The advertisements of the member `node` in the mesh `into`."""
 
     def __init__(self, into: str, node: NodeKey, verifier: Verifier) -> None:
-        self._into = into
+        self._mesh = into
         self._node = node
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
-        self._checked: tuple[CertifiedNode, frozenset[IPv6Network], int] | None = None
+        self._last_inputs: tuple[CertifiedNode, frozenset[IPv6Network], int] | None = None
         """The inputs of the last check: the member's certificate, `overlays`, and the wall time."""
         self._certificates: tuple[bytes, ...] = ()
         self._parsed: dict[str, _Verified] = {}
@@ -101,15 +101,15 @@ class MemberAdvertisements:
             changed |= self._rejected.keys()
         else:
             changed |= self._parsed.keys()
-        self._checked = member.certified, overlays, wall
+        self._last_inputs = member.certified, overlays, wall
         self.until = self.foreign_proofs.next_expiry(wall)
         self._validate(changed, member, overlays, own_grant, wall)
 
     def _is_current(self, certified: CertifiedNode, overlays: frozenset[IPv6Network], wall: int) -> bool:
         """Whether the results of the last check still hold."""
-        if self._checked is None:
+        if self._last_inputs is None:
             return False
-        checked, checked_overlays, at = self._checked
+        checked, checked_overlays, at = self._last_inputs
         # If the clock is set back, certificates become valid again.
         expired = wall < at or (self.until is not None and wall >= self.until)
         return checked is certified and checked_overlays == overlays and not expired
@@ -125,7 +125,7 @@ class MemberAdvertisements:
             if published != self._certificates:
                 if not set(self._certificates) <= set(published):
                     # One of the missing certificates may have proven an advertisement.
-                    self._checked = None
+                    self._last_inputs = None
                 self._certificates = published
                 self.foreign_proofs = ForeignMembers(published, self._verifier)
                 cost += sum(map(len, published)) // CERTIFICATE_COST_DIVISOR
@@ -139,12 +139,12 @@ class MemberAdvertisements:
         return cost, changed
 
     def _verify(self, prefix: IPv6Network, annex: Annex) -> _Verified:
-        cache_key = (self._into, self._node, annex.label, annex.body)
+        cache_key = (self._mesh, self._node, annex.label, annex.body)
         found = _advertisements.get(cache_key)
         if found is None:
             try:
                 found = read_advertisement(prefix, annex)
-                check_signed(found, self._into, self._node)
+                check_signed(found, self._mesh, self._node)
             except RemoteError as error:
                 return error
             _advertisements[cache_key] = found
@@ -167,7 +167,7 @@ class MemberAdvertisements:
                 if isinstance(found, RemoteError):
                     raise found
                 if found is not None:
-                    check_allowed(found, self._into, self._node, grant_of)
+                    check_allowed(found, self._mesh, self._node, grant_of)
                     _check_prefix(found, overlays)
                     self._valid[label] = found
             except RemoteError as error:
@@ -182,8 +182,8 @@ class MemberAdvertisements:
         first, *more = rejected
         others = f", and {len(more)} others" if more else ""
         author = f"{member.record.name} ({node_id(self._node)[:8]})"
-        what = f"{author} advertises {advertised_prefix(first)}, which this node rejects"
-        return ROUTE_REFUSED.problem(f"{what}: {self._rejected[first]}{others}")
+        summary = f"{author} advertises {advertised_prefix(first)}, which this node rejects"
+        return ROUTE_REFUSED.problem(f"{summary}: {self._rejected[first]}{others}")
 
 
 def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network]) -> None:

@@ -46,7 +46,7 @@ class MeshIpv4:
         self._own = own
         self._network = ipv4.derived_network(mesh)
         self.number = 0
-        """The number of this node's address; 0 if it needs none."""
+        """The host number of this node's address; 0 if it needs none."""
         self.chosen = ConfiguredAddress(mesh, own)
         self._former_number = 0
         """The number from before the configured one was taken. The node falls back to it after losing a conflict."""
@@ -62,7 +62,7 @@ class MeshIpv4:
         self.taken_numbers: frozenset[int] | None = None
         """The numbers known to be taken before the initial sync is complete: see `MembersChanged`."""
         self._claims = OwnClaims(own)
-        self._given_up: set[str] = set()
+        self._yielded: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
         self._lost_ranges: set[Range] = set()
         self.held_for: Mapping[str, int] = {}
@@ -75,9 +75,8 @@ class MeshIpv4:
         """The numbers of the other members. Empty if this node has no address."""
         self._addresses: TrackedMap[NodeKey, IPv6Network] = TrackedMap()
         self._address_inputs: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
-        """The network and the numbers from which `_addresses` was made."""
+        """The network and the host numbers from which `_addresses` was computed."""
         self._subnet_routers: Mapping[IPv4Network, NodeKey] = {}
-        """The subnet router for each shared subnet."""
         self._down_since: dict[NodeKey, float] = {}
         """The members whose daemon is down while their host is up."""
         self.next_check: float | None = None
@@ -127,8 +126,8 @@ class MeshIpv4:
         """Select the router for each shared subnet, and set `next_check`."""
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
-        reports_end = (until for until, _ in self._losses)
-        times = (*takeovers.values(), self._claims.next_check(), self.chosen.retry_at, *reports_end)
+        report_expiries = (until for until, _ in self._losses)
+        times = (*takeovers.values(), self._claims.next_check(), self.chosen.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
         found = shares.routes(
             self._network, self._own, shared, lambda node: node not in pruned, self._subnet_routers, stopped
@@ -136,15 +135,15 @@ class MeshIpv4:
         self._subnet_routers = {network: node for network, node in found.items() if self._accepts(network)}
 
     def _accepts(self, network: IPv4Network) -> bool:
-        """Ranges bypass the import filter, as they cannot shadow the host's own networks. A subnet's real prefix
-        belongs to one of the sites that share it, so it is routed only once all members are known."""
+        """Whether to route a network. Ranges bypass the import filter, as they cannot shadow the host's networks. A
+        real prefix belongs to one of the sites that share it, so it is routed only once all members are known."""
         return network.subnet_of(self._network) or (self.imports.passes(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
         return [*self._unmet_problems, *(problem for _, problem in reversed(self._losses))]
 
     def withhold(self, prefixes: Container[IPv6Network]) -> bool:
-        """Offer all `shares` but these, given as IPv4-mapped prefixes. Returns whether that changes anything."""
+        """Publish all `shares` but these IPv4-mapped prefixes. Returns whether `offered` has changed."""
         before = self.offered
         self.offered = tuple(share for share in self.shares if ipv4.mapped(share.network) not in prefixes)
         return before != self.offered
@@ -153,17 +152,17 @@ class MeshIpv4:
         """Adopt the number and the ranges in this node's published annexes, which may be from before a restart."""
         number = ipv4.published_numbers({self._own: annexes.get(self._own, {})}).get(self._own, 0)
         claims = _claims(number, published)
-        self._given_up &= claims
-        for claim in claims - self._given_up:
+        self._yielded &= claims
+        for claim in claims - self._yielded:
             self._claims.inherit(claim, members, annexes.get(self._own, {}), wall, now)
-        if number and not self.number and number_claim(number) not in self._given_up:
+        if number and not self.number and number_claim(number) not in self._yielded:
             self.number = number
 
     def _defend(self, conflict: Conflict, members: Members, annexes: Annexes, loss: Problem | None, now: float) -> bool:
-        """Returns whether this node keeps the claim. If not, gives it up, and reports `loss` unless tentative."""
+        """Resolve a conflict, and return whether this node keeps the claim. Losing a firm claim reports `loss`."""
         if self._claims.try_keep(conflict, members, annexes, now):
             return True
-        self._given_up.add(conflict.claim)
+        self._yielded.add(conflict.claim)
         if loss is not None and not self._claims.is_tentative(conflict.claim, now):
             self._losses.append((now + LOSS_REPORT_SECONDS, loss))
         return False
@@ -185,14 +184,14 @@ class MeshIpv4:
     def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:
         """Resolve the conflicts over this node's ranges. Returns the owners of those it keeps, and of all ranges."""
         shared = facts.shares
-        inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._given_up)
+        inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._yielded)
         held = [share for share in self.shares or inherited if share.range]
         kept: dict[Range, Location] = {}
         for share in held:
             if self._defend_range(share, facts, now):
                 kept[share.range] = share.location
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
-        others = {node: of_node for node, of_node in shared.items() if node != self._own}
+        others = {node: listed for node, listed in shared.items() if node != self._own}
         # The order matters: if the routers of one site have several ranges, all of them take the first.
         return kept, {**shares.holders({**others, self._own: held}), **shares.holders(others), **kept}
 
@@ -201,8 +200,8 @@ class MeshIpv4:
         members, annexes, shared = facts.members, facts.annexes, facts.shares
         competitors = {
             node: other.location
-            for node, of_node in shared.items()
-            for other in of_node
+            for node, listed in shared.items()
+            for other in listed
             if node != self._own and other.range == share.range and other.location != share.location
         }
         claim = range_claim(share.range)
@@ -280,7 +279,7 @@ class MeshIpv4:
         return tuple(network for network in sorted(self._subnet_routers) if not network.subnet_of(self._network))
 
     def addresses(self) -> Mapping[NodeKey, IPv6Network]:
-        """The addresses of the other members, as IPv4-mapped IPv6 prefixes."""
+        """The addresses of the other members, as IPv4-mapped IPv6 prefixes. Cached, and updated incrementally."""
         (network, before), numbers = self._address_inputs, self._numbers
         changed = changed_keys(before, numbers) if network == self._network else {*before, *numbers}
         first = int(self._network.network_address)

@@ -90,7 +90,7 @@ class _PrefixState(Struct):
     chosen: tuple[CandidateRoute, ...] = ()
     held_until: float | None = None
     """The end of the hold-down."""
-    old_until: float = 0.0
+    stale_until: float = 0.0
     """Until when an advertisement from before this node's restart may still be in use."""
 
 
@@ -103,7 +103,7 @@ class PathVector:
         self._originated = frozenset(originated)
         self._is_chained_exit = False
         self._meshes: dict[str, _OwnMesh] = {}
-        self._overlays: dict[IPv6Network, str] = {}
+        self._mesh_prefixes: dict[IPv6Network, str] = {}
         """The prefixes of the own meshes."""
         self._states: dict[IPv6Network, _PrefixState] = {}
         self._dirty: set[IPv6Network] = set()
@@ -124,14 +124,14 @@ class PathVector:
             own_mesh.bridged = bridged
         else:
             return
-        self._update_overlays()
+        self._update_mesh_prefixes()
 
     def leave(self, mesh: str) -> None:
         own_mesh = self._meshes.pop(mesh, None)
         if own_mesh is not None:
             self._dirty |= {prefix for advertisements in own_mesh.advertisements.values() for prefix in advertisements}
             self._formerly_own.add(overlay_prefix(mesh))
-            self._update_overlays()
+            self._update_mesh_prefixes()
 
     def set_originated(self, originated: Iterable[IPv6Network]) -> None:
         before, self._originated = self._originated, frozenset(originated)
@@ -153,8 +153,8 @@ class PathVector:
         """Make the next `recompute` return all prefixes."""
         self._topology_changed = True
 
-    def _update_overlays(self) -> None:
-        self._overlays = {overlay_prefix(mesh): mesh for mesh in self._meshes}
+    def _update_mesh_prefixes(self) -> None:
+        self._mesh_prefixes = {overlay_prefix(mesh): mesh for mesh in self._meshes}
         self._topology_changed = True
 
     def receive(self, mesh: str, node: NodeKey, advertisements: Advertisements) -> None:
@@ -177,7 +177,7 @@ class PathVector:
         """Restore the distance advertised before this node's restart, which others may rely on until `until`."""
         state = self._states.setdefault(prefix, _PrefixState())
         state.distance = distance if state.distance is None else min(distance, state.distance)
-        state.old_until = until
+        state.stale_until = until
         self._dirty.add(prefix)
 
     # Choosing routes.
@@ -197,7 +197,7 @@ class PathVector:
             if not state.chosen and state.held_until is None:
                 del self._states[prefix]
         if self._topology_changed:
-            changed |= due | self._overlays.keys() | self._originated | self._formerly_own
+            changed |= due | self._mesh_prefixes.keys() | self._originated | self._formerly_own
         self._dirty.clear()
         self._formerly_own.clear()
         self._topology_changed = False
@@ -208,10 +208,10 @@ class PathVector:
         if prefix == DEFAULT:
             routes = [each for each in routes if each.via not in self._meshes[each.mesh].impaired_exits] or routes
         shortest = min((len(candidate.route.hops) for candidate in routes), default=None)
-        is_transit = self._is_transit() or schedule.now < state.old_until
+        is_transit = self._is_transit() or schedule.now < state.stale_until
         if state.distance is not None and is_transit and (shortest is None or shortest > state.distance):
             if state.held_until is None:
-                state.held_until = max(schedule.now, state.old_until) + HOLD_DOWN
+                state.held_until = max(schedule.now, state.stale_until) + HOLD_DOWN
             if not schedule.is_due(state.held_until):
                 state.chosen = ()
                 return
@@ -221,8 +221,8 @@ class PathVector:
 
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
-        ends_here = prefix in self._originated and not (self._is_chained_exit and prefix == DEFAULT)
-        if ends_here or prefix in self._overlays:
+        is_local = prefix in self._originated and not (self._is_chained_exit and prefix == DEFAULT)
+        if is_local or prefix in self._mesh_prefixes:
             return []
         meshes = self._meshes
         advertisements = self._advertisements(prefix)
@@ -325,8 +325,8 @@ class PathVector:
             return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
         meshes = {each.via: each.mesh for each in chosen}
         weights = {each.via: each.route.hops[0].weight for each in chosen}
-        gateways = {part: rendezvous(self._own, part, weights) for part in _shard(prefix, shard_bits)}
-        return [(meshes[via], Route(part, via)) for part, via in gateways.items()]
+        originators = {part: rendezvous(self._own, part, weights) for part in _shard(prefix, shard_bits)}
+        return [(meshes[via], Route(part, via)) for part, via in originators.items()]
 
     def advertisement(self, mesh: str, prefix: IPv6Network) -> Advertisement | None:
         """This node's own advertisement for a prefix in one of its meshes."""
@@ -335,7 +335,7 @@ class PathVector:
             return Advertisement(prefix, (AdvertisedRoute((Hop("", self._own, 0, own_mesh.position, self._weight),)),))
         if not own_mesh.bridged:
             return None
-        towards = self._overlays.get(prefix)
+        towards = self._mesh_prefixes.get(prefix)
         if towards is not None:
             if towards == mesh or not self._meshes[towards].bridged:
                 return None

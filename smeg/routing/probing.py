@@ -25,19 +25,19 @@ class HealthCheck:
         self.reached: bool | None = None
         """None until the first probe has ended."""
         self._failures = 0
-        self._good_since: float | None = None
+        self._succeeding_since: float | None = None
 
     def record(self, reached: bool, now: float) -> bool:
         """Count the result of a probe. Returns whether `reached` has changed."""
         before = self.reached
         if reached:
             self._failures = 0
-            self._good_since = now if self._good_since is None else self._good_since
-            if before is None or now - self._good_since >= RECOVERED_AFTER:
+            self._succeeding_since = now if self._succeeding_since is None else self._succeeding_since
+            if before is None or now - self._succeeding_since >= RECOVERED_AFTER:
                 self.reached = True
         else:
             self._failures += 1
-            self._good_since = None
+            self._succeeding_since = None
             if before is None or self._failures >= FAILURE_THRESHOLD:
                 self.reached = False
         return self.reached is not before
@@ -57,12 +57,12 @@ class OfferedNetworks:
     def lost(self) -> frozenset[IPv6Network]:
         return frozenset(network for network, check in self._checks.items() if check.reached is False)
 
-    def record(self, reaches: Mapping[IPv6Network, tuple[int, int]], now: float) -> bool:
-        """`reaches` has two scores for each subnet: the current one, and the one that it would have with all links up.
+    def record(self, scores: Mapping[IPv6Network, tuple[int, int]], now: float) -> bool:
+        """`scores` has two scores for each subnet: the current one, and the one that it would have with all links up.
         Returns whether `lost` may have changed."""
         changed = False
         for network, check in self._checks.items():
-            score, possible = reaches.get(network, (0, 0))
-            self._best[network] = max(self._best[network], possible)
+            score, best_possible = scores.get(network, (0, 0))
+            self._best[network] = max(self._best[network], best_possible)
             changed |= check.record(score >= self._best[network], now)
         return changed

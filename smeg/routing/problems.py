@@ -52,9 +52,9 @@ def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
     return NETWORK_LOST.problem(message)
 
 
-def bridged_elsewhere(apart: str, bridged: str) -> Problem:
-    """The arguments are the names of two of this node's meshes. It does not bridge `apart`."""
-    message = f"other nodes bridge {apart} and {bridged}, but this node does not: traffic between them may be lost here"
+def bridged_elsewhere(mesh: str, other: str) -> Problem:
+    """The arguments are the names of two of this node's meshes. This node bridges `other`, but not `mesh`."""
+    message = f"other nodes bridge {mesh} and {other}, but this node does not: traffic between them may be lost here"
     return BRIDGED_BY_OTHERS.problem(message)
 
 
@@ -80,13 +80,13 @@ def address_taken(address: IPv4Address, holder: str, state: str) -> Problem:
     return IPV4_TAKEN.problem(f"this node cannot take the IPv4 address {address}, because {who} has it", holder=holder)
 
 
-def address_out_of_range(chosen: IPv4Address, mesh: IPv4Network) -> Problem:
-    message = f"this node cannot take the IPv4 address {chosen}, because its last two octets are not for members"
+def address_out_of_range(address: IPv4Address, mesh: IPv4Network) -> Problem:
+    message = f"this node cannot take the IPv4 address {address}, because its last two octets are not for members"
     return IPV4_OUT_OF_RANGE.problem(message, first=mesh[1], last=mesh[mesh.num_addresses // 2 - 1])
 
 
-def address_unused(chosen: IPv4Address) -> Problem:
-    return IPV4_UNUSED.problem(f"this node does not use the IPv4 address {chosen}, because IPv4 is off in the mesh")
+def address_unused(address: IPv4Address) -> Problem:
+    return IPV4_UNUSED.problem(f"this node does not use the IPv4 address {address}, because IPv4 is off in the mesh")
 
 
 def range_lost(network: IPv4Network, mapped: IPv4Network | None, competitor: str) -> Problem:

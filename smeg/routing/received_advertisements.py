@@ -166,13 +166,13 @@ class ReceivedAdvertisements:
             self.proofs_changed = True
         if node in self.pruned:
             return {}
-        advertisements = _filtered(verified.advertisements, node, policy, node in self.looping)
+        advertisements = _accepted(verified.advertisements, node, policy, node in self.looping)
         if node not in self._recovered:
             return advertisements
         return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
 
 
-def _filtered(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
+def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
     """The advertisements of a member that the user's policy accepts."""
     if not policy.imports.rules and DEFAULT not in advertisements:
         return advertisements

@@ -68,12 +68,13 @@ class RoutedMesh:
         self.withheld: Withheld = {}
         """The offers that this node would advertise in this mesh if they worked."""
         self._forbidden: frozenset[IPv6Network] = frozenset()
+        """The offers that the export filter or this node's certificate does not allow."""
         self.chain = ExitChain()
-        """The exit nodes that this node uses in turn, while it is an exit node in this mesh."""
+        """The upstream exit nodes of this node, while it is an exit node in this mesh."""
         self.refused: set[IPv6Network] = set()
         """The originated prefixes that this node's certificate does not allow."""
         self._device_routes: Routes = {}
-        """Routes to static clients (plain WireGuard devices), through the peers that serve them."""
+        """Routes to devices, through the peers that serve them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
         self._legacy = LegacyDestinations()
         self.ipv4 = MeshIpv4(mesh, own)
@@ -157,7 +158,6 @@ class RoutedMesh:
     # Routes and own advertisements.
 
     def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
-        """Set the routes to a prefix. There are none if `chosen` is empty."""
         if _set_routes(self._routes, prefix, chosen):
             self._routes_changed = True
             self.unsent_routes.add(prefix)

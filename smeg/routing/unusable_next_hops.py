@@ -28,7 +28,7 @@ class UnusableNextHops:
     def set_tunnels(self, tunnels: m.TunnelsPolled) -> bool:
         """Returns whether a member became unusable. Ignores older failures, as a relay or TCP may bypass them."""
         before, self._tunnels = self._tunnels, tunnels
-        fell_silent = tunnels.silent.keys() - before.silent.keys()
-        unusable = (self._liveness.down & (fell_silent | tunnels.silent_through_relay)) - self._shut_down
+        newly_unresponsive = tunnels.silent.keys() - before.silent.keys()
+        unusable = (self._liveness.down & (newly_unresponsive | tunnels.silent_through_relay)) - self._shut_down
         self._shut_down |= unusable
         return bool(unusable)

@@ -4,8 +4,8 @@
 Without rules, everything is allowed.
 
 `targets` computes the part that one node enforces: the access to itself, its devices, its shared subnets and the
-internet. Filtering at the destination means that a member cannot gain access by changing its own software. A
-*translated* device is one whose IPv4 packets its peer masquerades.
+internet. Filtering at the destination means that a member cannot gain access by changing its own software. The
+IPv4 packets of a *masqueraded* device get the source address of its peer.
 """
 
 from __future__ import annotations
@@ -79,9 +79,9 @@ class Access:
         for name in pending:
             if name not in self.groups:
                 yield name
-            inner = [each for each in self.groups.get(name, ()) if each not in seen]
-            seen.update(inner)
-            pending += inner
+            nested = [each for each in self.groups.get(name, ()) if each not in seen]
+            seen.update(nested)
+            pending += nested
 
     def networks_of(self, name: str) -> list[Network]:
         """The networks that a name stands for, such as the prefix of another mesh."""
@@ -100,8 +100,8 @@ class Access:
         """Cache the bitmap of a name. Iterative, because release 1.2 has signed groups nested hundreds deep."""
         pending = [(name, False)]
         while pending:
-            name, is_ready = pending.pop()
-            if is_ready:
+            name, is_expanded = pending.pop()
+            if is_expanded:
                 self._bitmaps[name] = self.bitmap(*self.groups[name])
             elif name not in self._bitmaps:
                 # A group that contains itself adds nothing.
@@ -116,62 +116,62 @@ class Access:
             return self.where(lambda entity: entity.kind is Kind.INTERNET)
         if name.startswith(("tag:", "site:")):
             return self._by_label.get(name, 0)
-        result = {at for each in self._names.get(name, (name,)) for at in self._by_id.get(each, ())}
+        result = {i for each in self._names.get(name, (name,)) for i in self._by_id.get(each, ())}
         for network in self.networks_of(name):
             # A supernet stands for the networks in it, but not for members that have an address there.
             result.update(self._by_address.at(network), self._networks.inside(network))
-        return sum(1 << at for at in result)
+        return sum(1 << i for i in result)
 
     @cached_property
     def _by_id(self) -> Mapping[str, Sequence[int]]:
         """The indexes of the entities with each id. Two sites can share the same network."""
         result: dict[str, list[int]] = {}
-        for at, entity in enumerate(self.entities):
-            result.setdefault(entity.id, []).append(at)
+        for i, entity in enumerate(self.entities):
+            result.setdefault(entity.id, []).append(i)
         return result
 
     @cached_property
     def _by_label(self) -> Mapping[str, int]:
         """The bitmap of each `tag:NAME` and `site:NAME`."""
         result: defaultdict[str, int] = defaultdict(int)
-        for at, entity in enumerate(self.entities):
+        for i, entity in enumerate(self.entities):
             for tag in entity.tags:
-                result[f"tag:{tag}"] |= 1 << at
+                result[f"tag:{tag}"] |= 1 << i
             if entity.site:
-                result[f"site:{entity.site}"] |= 1 << at
+                result[f"site:{entity.site}"] |= 1 << i
         return result
 
     @cached_property
     def _by_address(self) -> NetworkIndex[int]:
-        return NetworkIndex((each, at) for at, entity in enumerate(self.entities) for each in entity.networks)
+        return NetworkIndex((each, i) for i, entity in enumerate(self.entities) for each in entity.networks)
 
     @cached_property
     def _networks(self) -> NetworkIndex[int]:
         """The entities that are networks, by their real (not mapped) prefixes."""
-        result = ((at, each) for at, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
-        return NetworkIndex((plain, at) for at, entity in result for plain in entity.networks[:1])
+        result = ((i, each) for i, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
+        return NetworkIndex((prefix, i) for i, entity in result for prefix in entity.networks[:1])
 
     def where(self, predicate: Callable[[Entity], bool]) -> int:
-        return sum(1 << at for at, entity in enumerate(self.entities) if predicate(entity))
+        return sum(1 << i for i, entity in enumerate(self.entities) if predicate(entity))
 
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
         """The rules that let anybody reach the entity with this index, in the order of the file."""
-        narrow, wide = self._by_destination
-        rules = (self.resolved[number] for number in sorted((*narrow.get(destination, ()), *wide)))
+        indexed, unindexed = self._by_destination
+        rules = (self.resolved[number] for number in sorted((*indexed.get(destination, ()), *unindexed)))
         return (each for each in rules if each.destinations >> destination & 1)
 
     @cached_property
     def _by_destination(self) -> tuple[Mapping[int, Sequence[int]], Sequence[int]]:
         """The numbers of the rules with few destinations, by destination, and the numbers of the other rules."""
-        narrow: defaultdict[int, list[int]] = defaultdict(list)
-        wide = []
+        indexed: defaultdict[int, list[int]] = defaultdict(list)
+        unindexed = []
         for number, each in enumerate(self.resolved):
             if each.destinations.bit_count() > _MAX_INDEXED:
-                wide.append(number)
+                unindexed.append(number)
             else:
-                for at in indexes(each.destinations):
-                    narrow[at].append(number)
-        return narrow, wide
+                for i in indexes(each.destinations):
+                    indexed[i].append(number)
+        return indexed, unindexed
 
 
 def indexes(bitmap: int) -> Iterator[int]:
@@ -203,20 +203,20 @@ class Target(Struct, frozen=True):
 Targets = tuple[Target, ...]
 
 
-def _address_finder(
+def _source_resolver(
     access: Access, own: NodeKey, devices: int, mesh_networks: Iterable[Network]
 ) -> Callable[[int, bool], Sources]:
     """Returns a cached function from a bitmap to source addresses. `devices` is the bitmap of this node's devices."""
     hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
     shared = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
-    # The addresses of translated devices may lie outside the mesh's network, in a shared subnet.
+    # The addresses of masqueraded devices may lie outside the mesh's network, in a shared subnet.
     parts = (part for network in mesh_networks for part in without_mapped_subnets(network))
     host_networks = frozenset(part for part in parts if not any(access.ownership.owns(one, part, ()) for one in shared))
 
-    def is_outlier(entity: Entity) -> bool:
+    def is_outside_mesh(entity: Entity) -> bool:
         return not all(any(contains(part, each) for part in host_networks) for each in entity.networks)
 
-    outliers = access.where(lambda entity: entity.kind is Kind.DEVICE and is_outlier(entity))
+    devices_outside = access.where(lambda entity: entity.kind is Kind.DEVICE and is_outside_mesh(entity))
     foreign_masqueraded = access.where(lambda entity: entity.is_masqueraded) & ~devices
     members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if foreign_masqueraded else ()
     ipv4_by_member = {
@@ -230,16 +230,14 @@ def _address_finder(
     @cache
     def addresses(bitmap: int, with_peers: bool) -> Sources:
         """The source addresses of these entities. If all hosts are among them, the mesh's networks replace theirs.
-        `with_peers`: a translated device also has the IPv4 address of its peer, as `senders.py` explains."""
+        `with_peers`: a masqueraded device also has the IPv4 address of its peer, as `senders.py` explains."""
         peers = (
-            node
-            for at in indexes(bitmap & foreign_masqueraded if with_peers else 0)
-            for node in access.entities[at].via
+            node for i in indexes(bitmap & foreign_masqueraded if with_peers else 0) for node in access.entities[i].via
         )
         networks: Sources = frozenset(address for node in peers for address in ipv4_by_member.get(node, ()))
         if bitmap & hosts == hosts:
             networks = host_networks
-            bitmap &= ~hosts | outliers
+            bitmap &= ~hosts | devices_outside
         return networks.union(*map(entity_addresses, indexes(bitmap)))
 
     return addresses
@@ -249,7 +247,7 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     """The destinations for which the node `own` filters: the most specific first, the internet last. `mesh_networks`
     contain the addresses of all members and devices."""
     devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
-    addresses = _address_finder(access, own, devices, mesh_networks)
+    addresses = _source_resolver(access, own, devices, mesh_networks)
     protected = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
     result = tuple(_target(access, index, devices, addresses) for index, _ in protected)
@@ -284,7 +282,7 @@ def _target(access: Access, index: int, devices: int, addresses: Callable[[int, 
         else:
             for service in each.rule.services:
                 sources[service] |= each.sources
-    # Translated devices have no route to the internet.
+    # Masqueraded devices have no route to the internet.
     with_peers = entity.kind is not Kind.INTERNET
     services = {
         service: addresses(bitmap, with_peers) for service, bitmap in sorted(sources.items()) if bitmap & ~everything

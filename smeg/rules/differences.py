@@ -71,12 +71,12 @@ def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Se
     """Maps each pair of old and new services to the affected `{destinations: sources}`."""
     found: defaultdict[tuple[Services, Services], defaultdict[int, int]] = defaultdict(lambda: defaultdict(int))
     # No member enforces rules for another mesh, or for the internet if there is no exit node.
-    protected = after.where(lambda entity: bool(entity.via))
+    enforced = after.where(lambda entity: bool(entity.via))
     changed, budget = _rule_keys(before) ^ _rule_keys(after), _Budget()
     # Only the sources and destinations of added and removed rules can be affected.
-    protected &= reduce(or_, (destinations for _, destinations, _ in changed), 0)
+    enforced &= reduce(or_, (destinations for _, destinations, _ in changed), 0)
     rules = (*before.resolved, *after.resolved)
-    for destinations in _partition(protected, (rule.destinations for rule in rules), budget):
+    for destinations in _partition(enforced, (rule.destinations for rule in rules), budget):
         old_rules = [rule for rule in before.resolved if rule.destinations & destinations]
         new_rules = [rule for rule in after.resolved if rule.destinations & destinations]
         affected = reduce(or_, (sources for sources, to, _ in changed if to & destinations), 0)

@@ -12,7 +12,7 @@ from smeg.config.yaml_nodes import compose, is_empty
 from smeg.errors import LocalError
 from smeg.rules.parser import MAX_TEXT, Rule, read
 
-_PLAIN = re.compile(r"(?!null$)\w[\w./-]*(:\w[\w-]*)?", re.IGNORECASE)
+_UNQUOTED_SCALAR = re.compile(r"(?!null$)\w[\w./-]*(:\w[\w-]*)?", re.IGNORECASE)
 """Values that need no quotes. The parser reads `yes` and `010` as text."""
 _HEADER = "allow:\n"
 
@@ -41,13 +41,13 @@ def _without_position(rule: Rule) -> object:
 def _entry(source: str, destination: str, ports: Sequence[str]) -> str:
     fields = {"from": _scalar(source), "to": _scalar(destination)}
     if ports:
-        listed = ", ".join(map(_scalar, ports))
-        fields["ports"] = listed if len(ports) == 1 else f"[{listed}]"
+        joined = ", ".join(map(_scalar, ports))
+        fields["ports"] = joined if len(ports) == 1 else f"[{joined}]"
     return "{" + ", ".join(f"{key}: {value}" for key, value in fields.items()) + "}"
 
 
 def _scalar(value: str) -> str:
-    return value if _PLAIN.fullmatch(value) else json.dumps(value, ensure_ascii=False)
+    return value if _UNQUOTED_SCALAR.fullmatch(value) else json.dumps(value, ensure_ascii=False)
 
 
 def _insert_entry(text: str, entry: str) -> str:
@@ -58,8 +58,8 @@ def _insert_entry(text: str, entry: str) -> str:
         return f"{text}{_HEADER}  - {entry}\n"
     start, end = rules.start_mark.index, rules.end_mark.index
     if isinstance(rules, SequenceNode) and not rules.flow_style:
-        at = _after_last_value(text, end)
-        return f"{text[:at]}{' ' * rules.start_mark.column}- {entry}\n{text[at:]}"
+        offset = _after_last_value(text, end)
+        return f"{text[:offset]}{' ' * rules.start_mark.column}- {entry}\n{text[offset:]}"
     if isinstance(rules, SequenceNode) and rules.value:
         last = rules.value[-1]
         gap = " " if last.start_mark.line == key.start_mark.line else "\n" + " " * last.start_mark.column

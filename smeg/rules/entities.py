@@ -57,7 +57,7 @@ class Entity(Struct, frozen=True):
     tags: frozenset[str] = frozenset()
     site: str = ""
     both_ways: bool = False
-    """Whether a member shares this IPv4 network with `--both-ways`."""
+    """Whether a member shares this IPv4 subnet with `--both-ways`, so that its hosts can open connections."""
     is_shadowed: bool = False
     """Whether the mesh routes the real addresses of this IPv4 subnet to another site."""
     is_part: bool = False
@@ -69,14 +69,15 @@ class Entity(Struct, frozen=True):
     standby: NodeKey | None = None
     """The inactive one of a device's two peers. It installs the device's rules before a failover."""
     mesh_networks: tuple[Network, ...] = ()
-    """The networks of the mesh from which a member has its addresses."""
+    """The networks of the mesh that contain a member's addresses."""
 
     def is_protected_by(self, node: NodeKey) -> bool:
+        """Whether `node` enforces the rules for packets to this entity."""
         return node in self.via or node == self.standby
 
     @property
     def can_initiate(self) -> bool:
-        """Whether it can open connections. Hosts in shared IPv4 subnets need `both_ways`."""
+        """Whether the entity can open connections. Hosts in shared IPv4 subnets need `both_ways`."""
         return self.both_ways or any(isinstance(network, IPv6Network) for network in self.networks)
 
 
@@ -146,23 +147,23 @@ class KnownEntities:
 def _devices(facts: MeshFacts) -> Iterable[Entity]:
     mesh, members, ipv4_by_device = facts.mesh, facts.members, facts.device_ipv4
     taken = set(ipv4_by_device.values())
-    for address, (peer, client) in facts.devices.items():
-        own, first = ipv4_by_device.get(address), client.primary_peer or peer
+    for address, (peer, device) in facts.devices.items():
+        ipv4_address, primary = ipv4_by_device.get(address), device.primary_peer or peer
         # Only the device's peer sees the IPv4 address derived from its key. Other members see the address of the peer
         # instead.
-        if client.details is None and (hashed := ipv4.static_client_address(mesh, client.wireguard)) not in taken:
-            own = hashed
+        if device.details is None and (hashed := ipv4.static_client_address(mesh, device.wireguard)) not in taken:
+            ipv4_address = hashed
         yield Entity(
             Kind.DEVICE,
-            wireguard_text(client.wireguard),
-            client.name,
-            (IPv6Network(address),) if own is None else (IPv6Network(address), IPv4Network(own)),
+            wireguard_text(device.wireguard),
+            device.name,
+            (IPv6Network(address),) if ipv4_address is None else (IPv6Network(address), IPv4Network(ipv4_address)),
             frozenset((peer,)),
-            f"{client.name}.{members[first].record.name}",
-            tags_of_device(first, client, facts.settings.merged_states),
-            is_masqueraded=client.details is None,
-            has_default_route=client.details is not None and client.details.exit,
-            standby=backup_peer_of(client, members) if peer == first else first,
+            f"{device.name}.{members[primary].record.name}",
+            tags_of_device(primary, device, facts.settings.merged_states),
+            is_masqueraded=device.details is None,
+            has_default_route=device.details is not None and device.details.exit,
+            standby=backup_peer_of(device, members) if peer == primary else primary,
         )
 
 
@@ -180,12 +181,12 @@ def _ipv4(mesh: IPv4Network, number: int) -> tuple[IPv4Network, ...]:
 def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
     """The shared subnets. Members that share the same subnet at the same site are redundant routers of one entity."""
     shared, first_site = facts.shares, facts.sites.first_sites
-    both_ways = {share.location for found in shared.values() for share in found if share.both_ways}
+    both_ways = {share.location for shares in shared.values() for share in shares if share.both_ways}
     routers: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
-    for node, found in shared.items():
-        for share in found:
-            part = facts.ranges.get(share)
-            networks: tuple[Network, ...] = (share.network, part) if part is not None else (share.network,)
+    for node, shares in shared.items():
+        for share in shares:
+            mapped = facts.ranges.get(share)
+            networks: tuple[Network, ...] = (share.network, mapped) if mapped is not None else (share.network,)
             routers.setdefault((share.site, networks), set()).add(node)
     for node, annexes in advertisers.items():
         for network in originated_networks(node, annexes):
@@ -193,8 +194,8 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
     for (site, networks), nodes in sorted(routers.items(), key=str):
         name = str(networks[0])
         entity = Entity(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
-        if isinstance(plain := networks[0], IPv4Network):
-            entity = replace(entity, both_ways=(site, plain) in both_ways, is_shadowed=first_site[plain] != site)
+        if isinstance(prefix := networks[0], IPv4Network):
+            entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=first_site[prefix] != site)
         yield entity
 
 
@@ -206,13 +207,13 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
     taken = {network for entity in known if entity.kind is not Kind.NETWORK for network in entity.networks}
     whole = {(entity.site, entity.networks) for entity in shared}
     parts: dict[tuple[str, tuple[Network, ...]], Entity] = {}
-    by_address = NetworkIndex((each, (at, each)) for at, entity in enumerate(shared) for each in entity.networks)
+    by_address = NetworkIndex((each, (i, each)) for i, entity in enumerate(shared) for each in entity.networks)
     by_name = NetworkIndex((entity.networks[0], entity) for entity in shared)
     reserved = reserved_networks(known)
     for network, name in named.items():
         if network in taken:
             continue
-        around = [(shared[at], each) for at, each in sorted(by_address.around(network))]
+        around = [(shared[i], each) for i, each in sorted(by_address.around(network))]
         found = list(_parts(network, around, reserved))
         for part in found:
             if (part.site, part.networks) not in whole:
@@ -223,16 +224,16 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
 
 
 def _parts(
-    network: Network, around: Sequence[tuple[Entity, Network]], reserved: NetworkIndex[Network]
+    network: Network, supernets: Sequence[tuple[Entity, Network]], reserved: NetworkIndex[Network]
 ) -> Iterator[Entity]:
-    """The parts of shared subnets that a network names. `around` has each subnet with its prefix that contains
+    """The parts of shared subnets that a network names. `supernets` has each subnet with its prefix that contains
     `network`.
 
     Addresses of the mesh and mapped addresses are not part of a wider subnet. Those of a narrower shared subnet are,
     because routes fall back to the wider one while the router of the narrower one is down.
     """
-    for entity, whole in around:
-        narrower = [(other, each) for other, each in around if each.prefixlen > whole.prefixlen]
+    for entity, whole in supernets:
+        narrower = [(other, each) for other, each in supernets if each.prefixlen > whole.prefixlen]
         if any(contains(each, network) for each in taken_by_mesh(whole, reserved)):
             continue
         if any(each != other.networks[0] for other, each in narrower):

@@ -24,7 +24,7 @@ _WITH_WILDCARD = r".*[*?].*"
 _WITH_PORT = r"((?:tag:|site:)?[^:]+):([0-9]+)"
 _DNS_NAME = r"([^\W\d][\w-]*|[\w-]*[^\W\d][\w-]*)(\.|\.[\w-]+\.[\w.-]*)"
 _SEVERAL_WORDS = r".*\S[\s;]+\S.*"
-_FOREIGN_NAMES = (
+_ADVICE_BY_PATTERN = (
     (r"\*", "did you mean all?"),
     (r"\*:([0-9]+)", r"did you mean all, with `ports: \1`?"),
     (f"{_IPV4_RANGE}|{_LIKE_IPV4}|{_IPV6_RANGE}", "write a network such as 192.168.1.8/29, or a list of addresses"),
@@ -35,7 +35,7 @@ _FOREIGN_NAMES = (
     (_SEVERAL_WORDS, "a list is written [one, other]"),
 )
 """Names in the syntax of other tools, and the advice for each."""
-_MISLEADING = re.compile("[\u202a-\u202e\u2066-\u2069\x85\u2028\u2029]")
+_MISLEADING_CHARACTER = re.compile("[\u202a-\u202e\u2066-\u2069\x85\u2028\u2029]")
 """Characters that reorder the text around them, and line breaks that YAML sees and editors do not."""
 
 
@@ -43,7 +43,7 @@ def advice_for_name(name: str) -> str:
     """The advice for a text that is no valid name. Empty if there is none."""
     if NEGATION.search(name):
         return NO_EXCEPTIONS
-    for pattern, advice in _FOREIGN_NAMES:
+    for pattern, advice in _ADVICE_BY_PATTERN:
         if len(name) <= _MAX_NAME_CHARACTERS and (found := re.fullmatch(pattern, name, re.IGNORECASE)):
             return found.expand(advice)
     return ""
@@ -52,7 +52,7 @@ def advice_for_name(name: str) -> str:
 def misleading_characters(text: str) -> Iterator[tuple[int, str]]:
     """The line number and an error for each line that a user would read differently than the parser."""
     for number, line in enumerate(re.split(r"\r\n|[\r\n]", text), 1):
-        if found := _MISLEADING.search(line):
+        if found := _MISLEADING_CHARACTER.search(line):
             effect = (
                 "begins a line that editors do not show" if LINE_BREAK.match(found[0]) else "reorders the text after it"
             )

@@ -30,7 +30,7 @@ class Incoming(Struct, frozen=True):
 def would_block(
     connection: Incoming, own: NodeKey, before: SignedRules, after: SignedRules, entities: Sequence[Entity]
 ) -> bool:
-    """An open connection that the current rules already refuse evidently bypasses the filter, so it is not at risk."""
+    """Whether only the new rules refuse a connection. If the current ones do too, it evidently bypasses the filter."""
     return not _refuses(before, connection, own, entities) and _refuses(after, connection, own, entities)
 
 

@@ -33,7 +33,7 @@ class NamedMembers:
         self._named.update(key for key in changed if key in members and self._is_named(members[key]))
         kept = self._named.union((self._own,), *(entity.via for entity in others))
         if any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others):
-            # `senders` lists each member that a device may reach.
+            # The egress filter for devices (`senders.py`) lists each member that a device may reach.
             kept = set(members)
         if self._representative in kept or self._representative not in members:
             self._representative = next((key for key in members if key not in kept), None)

@@ -16,21 +16,21 @@ from smeg.rules.network_index import NetworkIndex
 
 
 class Ownership:
-    """`viewers` are the members whose view counts. It matters only where two sites have the same subnet."""
+    """`viewers` are the members at which a packet is judged. If two sites have the same subnet, each sees its own."""
 
     def __init__(self, entities: Sequence[Entity]) -> None:
         self._entities = entities
 
     def addresses(self, entity: Entity, viewers: Collection[NodeKey]) -> list[Network]:
         """The networks of an entity, without the addresses that belong to others."""
-        return [rest for each in entity.networks for rest in _without(each, list(self._foreign(entity, each, viewers)))]
+        return [rest for each in entity.networks for rest in _without(each, list(self._holes(entity, each, viewers)))]
 
     def owns(self, entity: Entity, network: Network, viewers: Collection[NodeKey]) -> bool:
         """Whether `network` is within a network of the entity, and not wholly owned by another entity."""
         own = (each for each in entity.networks if contains(each, network))
-        return any(not any(contains(other, network) for other in self._foreign(entity, each, viewers)) for each in own)
+        return any(not any(contains(other, network) for other in self._holes(entity, each, viewers)) for each in own)
 
-    def _foreign(self, entity: Entity, network: Network, viewers: Collection[NodeKey]) -> Iterator[Network]:
+    def _holes(self, entity: Entity, network: Network, viewers: Collection[NodeKey]) -> Iterator[Network]:
         """The networks of other entities that take addresses away from this network of `entity`."""
         if entity.kind not in (Kind.NETWORK, Kind.OUTSIDE):
             return

@@ -33,7 +33,7 @@ from smeg.rules.hints import NO_EXCEPTIONS, advice_for_name
 from smeg.rules.services import EVERYTHING, Service, Services, read_service, union
 
 MAX_TEXT = 256 * 1024
-"""Characters of a file."""
+"""The maximum length of a file, in characters."""
 MAX_RULES = 2000
 MAX_GROUPS = 1000
 MAX_DEPTH = 16
@@ -133,7 +133,7 @@ class RulesParser(YamlReader):
             self.add_mistake(entries["groups"][0], "groups", f"has {len(found)} groups", f"at most {MAX_GROUPS}")
 
     def _rule(self, node: Node) -> Iterator[Rule]:
-        """Yields nothing if anything is wrong. Without the part that is wrong, the rule would allow more."""
+        """Parse one rule. Yields nothing after any error, because the rule would allow more without the faulty part."""
         before = len(self.mistakes)
         entries = self._mapping(node, "allow", _RULE_KEYS)
         line = line_of(node)
@@ -176,13 +176,12 @@ class RulesParser(YamlReader):
 
     def _check_nesting(self, groups: dict[str, tuple[str, ...]]) -> None:
         """Report and empty the groups that contain themselves. Nesting that is too deep is a signing error."""
-        depths: dict[str, int] = {}
-        """0 while a group is being visited."""
+        depths: dict[str, int] = {}  # 0 while a group is being visited.
         stack = [(name, False) for name in reversed(groups)]
         while stack:
-            name, is_ready = stack.pop()
+            name, is_expanded = stack.pop()
             line = self._group_lines[name]
-            if is_ready:
+            if is_expanded:
                 depths[name] = 1 + max((depths.get(each, 0) for each in groups[name]), default=0)
                 if depths[name] == MAX_DEPTH + 1:
                     too_deep = f"has groups nested more than {MAX_DEPTH} deep"
@@ -197,7 +196,7 @@ class RulesParser(YamlReader):
     # Values.
 
     def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
-        """YAML reads `!db` as a type. Users mean "not db", and quotes would not help."""
+        """Reject YAML tags: with `!db`, users mean "not db", and the usual advice to quote it would not help."""
         if node.tag.startswith("!"):
             self.add_mistake(line_of(node), path, f"is {short_repr(node.tag)} ({NO_EXCEPTIONS})", expected)
             return iter(())
@@ -207,8 +206,8 @@ class RulesParser(YamlReader):
         """The entries of a mapping that may have only these keys."""
         entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")
         for name in entries.keys() - set(keys):
-            near = get_close_matches(name.lower()[:40], keys, 1)
-            expected = f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(keys)}"
+            similar = get_close_matches(name.lower()[:40], keys, 1)
+            expected = f"{DID_YOU_MEAN} {similar[0]}?" if similar else f"one of {', '.join(keys)}"
             if name.lower() in ("deny", "block", "drop", "reject", "except", "exclude", "not"):
                 expected = "only what is allowed, because everything else is refused"
             self.add_mistake(entries.pop(name)[0], where, f"has the unknown key {shown_key(name)}", expected)
@@ -229,12 +228,12 @@ class RulesParser(YamlReader):
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
             self.add_mistake(line_of(node), "ports", "is an empty list", _PORTS)
-        words = [one.value.strip().lower() if isinstance(one, ScalarNode) else "" for one in nodes]
-        for one, word in zip(nodes, words, strict=True):
+        words = [item.value.strip().lower() if isinstance(item, ScalarNode) else "" for item in nodes]
+        for item, word in zip(nodes, words, strict=True):
             if word in ("tcp", "udp") and any(each[:1].isdigit() for each in words):
                 warning = f"ports: {word} stands for all ports of {word.upper()}; a single one is written 53/{word}"
-                self.warnings.append((line_of(one), warning))
-            for found in self._value(one, "ports", _PORTS, lambda text: read_service(text or "")):
+                self.warnings.append((line_of(item), warning))
+            for found in self._value(item, "ports", _PORTS, lambda text: read_service(text or "")):
                 assert isinstance(found, tuple)
                 yield from found
 
@@ -242,7 +241,7 @@ class RulesParser(YamlReader):
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
             self.add_mistake(line_of(node), where, "is an empty list", _NAMES)
-        found = (name for one in nodes for name in self._value(one, where, _NAMES, self._name_reader(line_of(one))))
+        found = (name for item in nodes for name in self._value(item, where, _NAMES, self._name_reader(line_of(item))))
         return tuple(dict.fromkeys(map(str, found)))
 
     def _optional_value(

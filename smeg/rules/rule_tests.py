@@ -39,7 +39,7 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
     if test.reach and not (sources and destinations):
         yield Finding(test.line, f"tests: {expectation} {test.destination if sources else test.source} is nobody")
         return
-    is_one_pair = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
+    is_single_host = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
     names = test.source, test.destination
     names_a_set = any(name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in names)
     warned = False
@@ -49,7 +49,7 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
             continue
         shown = destination.address if target.kind is Kind.INTERNET and destination.address else target.name
         pair = f"tests: {source_entity.name} to {shown}, {services_text}"
-        if verdict.allowed and verdict.rule is None and not is_one_pair:
+        if verdict.allowed and verdict.rule is None and not is_single_host:
             # No rule could fix this, and the test still says something about the other pairs.
             if not warned:
                 yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)

@@ -14,7 +14,7 @@ from smeg.rules.hints import NEGATION, NO_EXCEPTIONS
 
 LAST_PORT = 65535
 Protocol = Literal["icmp", "tcp", "udp"]
-_NUMBERS = re.compile(r"([0-9]{1,5})(?: ?- ?([0-9]{1,5}))?(?:/(tcp|udp))?")
+_PORT_RANGE = re.compile(r"([0-9]{1,5})(?: ?- ?([0-9]{1,5}))?(?:/(tcp|udp))?")
 _RANGE_SIGN = re.compile(r"(?<=[0-9])\s*(?:[-\u2010-\u2015\u2212\u2026]|\.\.\.?|to)\s*(?=[0-9])")
 _SEPARATOR = re.compile(r"(?:[\s,;:/|&+]|\band\b|\bor\b|\bports?\b)+")
 _PROTOCOLS = ("tcp", "udp")
@@ -41,24 +41,24 @@ ICMP = Service("icmp")
 EVERYTHING: Services = (ICMP, Service("tcp"), Service("udp"))
 """In rules, this also allows all other protocols."""
 
-_PORTS: dict[str, str] = {
+_WELL_KNOWN: dict[str, str] = {
     "dns": "53", "ftp": "21/tcp", "git": "9418/tcp", "http": "80/tcp", "https": "443", "imap": "143/tcp",
     "imaps": "993/tcp", "ipp": "631/tcp", "ldap": "389/tcp", "ldaps": "636/tcp", "mongodb": "27017/tcp",
     "mqtt": "1883/tcp", "mqtts": "8883/tcp", "mysql": "3306/tcp", "nfs": "2049/tcp", "ntp": "123/udp",
     "postgres": "5432/tcp", "rdp": "3389", "redis": "6379/tcp", "smb": "445/tcp", "smtp": "25/tcp",
     "snmp": "161/udp", "ssh": "22/tcp", "submission": "587/tcp", "syslog": "514/udp", "vnc": "5900/tcp",
 }  # fmt: skip
-_NAMES = {ports: name for name, ports in _PORTS.items()}
+_NAME_BY_PORTS = {ports: name for name, ports in _WELL_KNOWN.items()}
 
 
 def read_service(text: str) -> Services:
-    """Raises `ValueError`."""
+    """Parse a service name, a protocol, a port or a port range. Raises `ValueError`."""
     word = text.strip().lower()
     if word in ("icmp", "ping"):
         return (ICMP,)
     if word in ("tcp", "udp"):
         return (Service("tcp" if word == "tcp" else "udp"),)
-    found = _NUMBERS.fullmatch(_PORTS.get(word, word))
+    found = _PORT_RANGE.fullmatch(_WELL_KNOWN.get(word, word))
     if found is None:
         raise ValueError(f"is {short_repr(text)}{_suggestion(word)}")
     first = int(found[1])
@@ -70,7 +70,7 @@ def read_service(text: str) -> Services:
 
 
 def _suggestion(word: str) -> str:
-    """A hint never names more ports or protocols than the text does."""
+    """A hint for an invalid service, or "". It never names more ports or protocols than the text does."""
     word = word[:80]
     if NEGATION.search(word):
         return f" ({NO_EXCEPTIONS})"
@@ -81,7 +81,7 @@ def _suggestion(word: str) -> str:
         return f" (did you mean {found[1]}-{found[2]}?)"
     if guesses := _guess_services([each for each in _SEPARATOR.split(_RANGE_SIGN.sub("-", word)) if each]):
         return f" (did you mean {guesses[0] if len(guesses) == 1 else '[' + ', '.join(guesses) + ']'}?)"
-    near = get_close_matches(word[:40], (*_PORTS, "icmp"), 1, cutoff=0.75) if word.isalpha() else []
+    near = get_close_matches(word[:40], (*_WELL_KNOWN, "icmp"), 1, cutoff=0.75) if word.isalpha() else []
     return f" (did you mean {near[0]}?)" if near else ""
 
 
@@ -91,11 +91,11 @@ def _guess_services(words: list[str]) -> list[str]:
     ports = [each for each in words if each not in _PROTOCOLS]
     if not ports:
         return list(dict.fromkeys(protocols))
-    if not all(_NUMBERS.fullmatch(each) or each in (*_PORTS, "icmp", "ping") for each in ports):
+    if not all(_PORT_RANGE.fullmatch(each) or each in (*_WELL_KNOWN, "icmp", "ping") for each in ports):
         return []
     if not protocols:
         return list(dict.fromkeys(ports))
-    if not all(map(_NUMBERS.fullmatch, ports)):
+    if not all(map(_PORT_RANGE.fullmatch, ports)):
         return []
     if len(set(protocols)) == 1:
         return list(dict.fromkeys(f"{each}/{protocols[0]}" for each in ports))
@@ -156,4 +156,4 @@ def listed(services: Services) -> str:
     for texts in by_ports.values():
         is_tcp_and_udp = len(texts) == 2 and texts[0].endswith("/tcp")
         words.append(texts[0].removesuffix("/tcp") if is_tcp_and_udp else " and ".join(texts))
-    return ", ".join(_NAMES.get(word, word) for word in words) or "nothing"
+    return ", ".join(_NAME_BY_PORTS.get(word, word) for word in words) or "nothing"

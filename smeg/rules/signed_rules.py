@@ -55,8 +55,8 @@ class SignedRules(Struct, frozen=True, dict=True):
         if self.text is None:
             return self
         comment, lines = f"# version: {version}", LINE_BREAK.split(self.text)
-        for count, at in enumerate([at for at, line in enumerate(lines) if VERSION.fullmatch(line)]):
-            lines[at] = "" if count else comment
+        for count, i in enumerate([i for i, line in enumerate(lines) if VERSION.fullmatch(line)]):
+            lines[i] = "" if count else comment
         text = "\n".join(lines).rstrip("\n")
         return replace(self, text=f"{text}\n" if comment in lines else f"{text}\n{comment}\n")
 
@@ -102,7 +102,7 @@ def unpack(value: bytes) -> SignedRules:
     try:
         match parse_json(zlib.decompressobj().decompress(value, _MAX_UNPACKED_BYTES)):
             case {"text": str(text), "names": dict(names), "until": int(until)}:
-                ids = {name: tuple(map(str, its)) for name, its in names.items()}
+                ids = {name: tuple(map(str, bound)) for name, bound in names.items()}
                 return SignedRules(text, ids, end_of_trial(until))
     except (zlib.error, TypeError) as error:
         raise ValueError(str(error)) from error
@@ -127,12 +127,12 @@ class CheckedRules(Struct, frozen=True):
 
 
 def check_proposal(
-    text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules, former: Iterable[str] = ()
+    text: str, entities: Sequence[Entity], meshes: Mapping[str, str], current: SignedRules, former: Iterable[str] = ()
 ) -> CheckedRules:
     """Run `check` on a user's text, and enforce the size limits. Raises `LocalError`."""
     if len(text) > (longest := MAX_TEXT - _HEADROOM):
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
-    checked = check(text, entities, meshes, present, former)
+    checked = check(text, entities, meshes, current, former)
     if not checked.mistakes:
         pack(checked.signed, MAX_VALUE_BYTES - _HEADROOM)
     return checked
@@ -142,7 +142,7 @@ def check(
     text: str,
     entities: Sequence[Entity],
     meshes: Mapping[str, str],
-    present: SignedRules = NO_RULES,
+    current: SignedRules = NO_RULES,
     former: Iterable[str] = (),
 ) -> CheckedRules:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
@@ -152,7 +152,7 @@ def check(
     parsed = read(text)
     if parsed.mistakes and detect_foreign_file(text):
         return CheckedRules(SignedRules(text), parsed.mistakes)
-    names = NameLookup(parsed.rules, entities, meshes, present.names, former)
+    names = NameLookup(parsed.rules, entities, meshes, current.names, former)
     signed = SignedRules(text, names.ids)
     if mistakes := sorted({*parsed.mistakes, *parsed.signing_errors, *names.mistakes}):
         return CheckedRules(signed, mistakes)
@@ -168,8 +168,8 @@ def check(
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
-    """A mapped subnet (1:1 NAT) in the rules also covers its parts that other lines name. Members infer that only for
-    unmapped addresses, so these parts are signed like the ids of a name."""
+    """Bind each mapped subnet (1:1 NAT) in the rules to those of its parts that other lines name, like ids to a name.
+    Members infer that a subnet covers its parts only for unmapped addresses."""
     names = signed.rules.lines if signed.rules is not None else ()
     named = {name: network for name in names if (network := as_network(name)) is not None}
     with_parts = with_named_networks(entities, {network: name for name, network in named.items()})
@@ -207,8 +207,8 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
                 found.append((rule.line, message))
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in known:
-            near = get_close_matches(name, sorted(known), 1) if len(found) < MAX_GUESSES else []
-            found.append((line, f"{name}: nobody has it now{f'; did you mean {near[0]}?' if near else ''}"))
+            similar = get_close_matches(name, sorted(known), 1) if len(found) < MAX_GUESSES else []
+            found.append((line, f"{name}: nobody has it now{f'; did you mean {similar[0]}?' if similar else ''}"))
         elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
             if not has_public(network):
                 found.append((line, f"{name}: no member shares this subnet now"))

@@ -32,7 +32,7 @@ class Side(Struct, frozen=True):
 
     entity: Entity
     index: int | None
-    """Into the entities. None for a source outside the mesh."""
+    """The index into `Access.entities`. None for a source outside the mesh."""
     address: Network | None = None
     """The address that was asked about. None stands for any address of the entity."""
 
@@ -98,15 +98,15 @@ class Evaluator:
         if has_public(network):
             internet = replace(self.side(self._access.bitmap(INTERNET).bit_length() - 1), address=network)
             return found if is_source else [internet, *found]
-        placeholders = (self.side(at) for at in indexes(self._access.bitmap(str(network)) & ~self._real_mask))
+        placeholders = (self.side(i) for i in indexes(self._access.bitmap(str(network)) & ~self._real_mask))
         return found or [each for each in placeholders if each.entity.networks == (network,)]
 
     def _sides_in(self, network: Network) -> list[Side]:
         """The entity that contains a network, and the shared subnets in it."""
         entities = self._real_access.entities
-        around = [Side(entities[at], at, network) for at in self._owner(network)]
-        inner = ((at, each) for at, each in self._routed.inside(network) if each != network)
-        found = [Side(entities[at], at, each) for at, each in inner if entities[at].kind is Kind.NETWORK]
+        around = [Side(entities[i], i, network) for i in self._owner(network)]
+        inner = ((i, each) for i, each in self._routed.inside(network) if each != network)
+        found = [Side(entities[i], i, each) for i, each in inner if entities[i].kind is Kind.NETWORK]
         if around:
             # A shared subnet does not stand for other sites because their mapped subnets lie in it.
             site = around[0].entity.site
@@ -117,25 +117,25 @@ class Evaluator:
         """The entity whose rules apply to packets for a network, if any. Longest-prefix routing selects a member, and
         that member applies the most specific of its own entities."""
         entities = self._real_access.entities
-        routed = [at for at, _ in self._routed.around(network) if not entities[at].is_part]
+        routed = [i for i, _ in self._routed.around(network) if not entities[i].is_part]
         if not routed or not self._real_access.ownership.owns(entities[routed[0]], network, ()):
             return []
         via = entities[routed[0]].via
-        own = [(at, each) for at, each in self._addresses.around(network) if entities[at].via & via]
+        own = [(i, each) for i, each in self._addresses.around(network) if entities[i].via & via]
         first = min(own, key=lambda pair: (-pair[1].prefixlen, entities[pair[0]].id), default=(routed[0], network))
         return [first[0]]
 
     @cached_property
     def _addresses(self) -> NetworkIndex[tuple[int, Network]]:
         entities = enumerate(self._real_access.entities)
-        return NetworkIndex((each, (at, each)) for at, entity in entities for each in entity.networks)
+        return NetworkIndex((each, (i, each)) for i, entity in entities for each in entity.networks)
 
     @cached_property
     def _routed(self) -> NetworkIndex[tuple[int, Network]]:
         """The addresses by which members reach entities."""
         return NetworkIndex(
-            (each, (at, each))
-            for at, entity in enumerate(self._real_access.entities)
+            (each, (i, each))
+            for i, entity in enumerate(self._real_access.entities)
             if entity.kind is not Kind.OUTSIDE
             for each in entity.networks[entity.is_shadowed :]
         )
@@ -144,7 +144,7 @@ class Evaluator:
 
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
-        destination = self._seen_from(source.entity, destination)
+        destination = self._destination_for(source.entity, destination)
         one, other = source.entity, destination.entity
         if reason := _exemption(one, other):
             return Verdict(True, EVERYTHING, reason=reason)
@@ -159,17 +159,17 @@ class Evaluator:
                 return replace(found, allowed=True, reason="a phone may always send DNS queries to its peer")
         return found
 
-    def _seen_from(self, source: Entity, destination: Side) -> Side:
-        """If two sites have the same addresses, the member at a site and its devices reach their own site."""
+    def _destination_for(self, source: Entity, destination: Side) -> Side:
+        """Redirect to the source's own site, if that has the same addresses as the destination's site."""
         address, entities = destination.address, self._real_access.entities
         if address is None or destination.entity.kind is not Kind.NETWORK or source.via & destination.entity.via:
             return destination
         around = self._addresses.around(address)
-        candidates = ((entities[at], each) for at, each in around)
+        candidates = ((entities[i], each) for i, each in around)
         shares = [(entity, each) for entity, each in candidates if entity.kind is Kind.NETWORK and not entity.is_part]
         if not any(share.via & source.via and each == shares[0][1] for share, each in shares):
             return destination
-        own = next(at for at, _ in around if entities[at].via & source.via)
+        own = next(i for i, _ in around if entities[i].via & source.via)
         return Side(entities[own], own, address)
 
     def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
@@ -183,32 +183,32 @@ class Evaluator:
 
     def _matched_as(self, source: Side, destination: Entity) -> int:
         """The bitmap of the entities that a source's addresses match in the filter of the destination's member."""
-        ownership, at = self._real_access.ownership, destination.via
+        ownership, viewers = self._real_access.ownership, destination.via
         if source.address is not None and not self.is_placeholder(source):
             found, addresses = 0, [source.address]
         else:
             found = 0 if source.index is None else 1 << source.index
-            addresses = [each for each in source.entity.networks if ownership.owns(source.entity, each, at)]
+            addresses = [each for each in source.entity.networks if ownership.owns(source.entity, each, viewers)]
         for address in addresses:
             for index, _ in self._addresses.around(address):
-                if ownership.owns(self._entities[index], address, at):
+                if ownership.owns(self._entities[index], address, viewers):
                     found |= 1 << index
         return found
 
     @cached_property
     def _members(self) -> dict[NodeKey, int]:
         """The bitmap of each member."""
-        members = ((at, entity) for at, entity in enumerate(self._entities) if entity.kind is Kind.MEMBER)
-        return {key: 1 << at for at, entity in members for key in entity.via}
+        members = ((i, entity) for i, entity in enumerate(self._entities) if entity.kind is Kind.MEMBER)
+        return {key: 1 << i for i, entity in members for key in entity.via}
 
     def pairs(
         self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
     ) -> Iterator[tuple[Side, Side, Verdict]]:
         """The pairs that are allowed, or those that are refused. Most members are evaluated together, as a bitmap."""
-        ordinary, others = 0, []
+        batched, others = 0, []
         for source in sources:
-            if source.index is not None and self._is_ordinary_member(source.entity):
-                ordinary |= 1 << source.index
+            if source.index is not None and self._can_be_batched(source.entity):
+                batched |= 1 << source.index
             else:
                 others.append(source)
         for destination in destinations:
@@ -218,13 +218,13 @@ class Evaluator:
                 permitted |= each.sources if intersection(each.rule.services, services) else 0
             for key in destination.entity.via:
                 permitted |= self._members.get(key, 0) if allowed else 0
-            for source in (*map(self.side, indexes(ordinary & (permitted if allowed else ~permitted))), *others):
+            for source in (*map(self.side, indexes(batched & (permitted if allowed else ~permitted))), *others):
                 verdict = self.verdict(source, destination, services)
                 if verdict.allowed == allowed:
                     yield source, destination, verdict
 
-    def _is_ordinary_member(self, entity: Entity) -> bool:
-        """Whether this is a member whose routes are not changed by a shadowed subnet of its own."""
+    def _can_be_batched(self, entity: Entity) -> bool:
+        """Whether this is a member that shares no subnet whose addresses the mesh routes to another site."""
         return entity.kind is Kind.MEMBER and not entity.via & self._at_shadowed_sites
 
     @cached_property

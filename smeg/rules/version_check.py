@@ -28,8 +28,8 @@ def base_version_conflict(state: MergedState, version: int | None) -> str | None
 def check_base(state: MergedState, version: int | None, own: Collection[bytes]) -> None:
     """Raise `LocalError` if the rules would overwrite a change that their author may not have seen. `own` are the
     hashes of this admin's certificates. A text without a version may replace only this admin's own rules."""
-    if (objection := base_version_conflict(state, version)) is not None:
-        raise LocalError("rules-changed", objection, HINT)
+    if (conflict := base_version_conflict(state, version)) is not None:
+        raise LocalError("rules-changed", conflict, HINT)
     winner = state.winner
     if winner is None:
         return
