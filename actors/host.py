@@ -229,7 +229,7 @@ class HostActor(Actor):
         endpoints = (ip_network(packet.destination) for packets in self._tunnels.values() for packet in packets)
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
         facts, preempted_priority = self._reconciler.refresh_facts(networks), {}
-        self._route_changes.follow([*networks, *map(ip_network, facts.resolvers)])
+        self._route_changes.set_networks([*networks, *map(ip_network, facts.resolvers)])
         for family, rules in facts.foreign_rules.items():
             if (priority := self._preemption[family].update(rules.diversion, self.runtime.now())) is not None:
                 preempted_priority[family] = priority

@@ -25,7 +25,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.dns.resolved import ResolvedLinks
-from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackMonitor
+from smeg.edges.dns.resolved_fallback import FIXED_IN_VERSION, FallbackMonitor
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
@@ -48,7 +48,7 @@ SHORT_NAMES_DELAY = 0.5
 """Seconds from a change of the zone until such a check."""
 _ONLY_FALLBACK = RESOLVED_FALLBACK.problem(
     "the names of members are in the hosts file, because systemd-resolved has only its FallbackDNS= servers, and "
-    f"before version {FIXED_IN} it would stop asking them if smeg-node registered there"
+    f"before version {FIXED_IN_VERSION} it would stop asking them if smeg-node registered there"
 )
 
 

@@ -140,11 +140,11 @@ class GossipActor(Actor):
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
             case m.SendToKeyHolders():
-                self.outbox.send_to_holders(message, now)
+                self.outbox.send_on_all_connections(message, now)
             case m.CatchUp():
                 self._catch_ups.ask(message)
             case m.MonitoredMembers():
-                self.transport.end_backing_off(self._links.monitored.set_monitored(message), now)
+                self.transport.close_stalled(self._links.monitored.set_monitored(message), now)
             case m.IsolationChanged():
                 return self._search.isolation_changed(message, now)
             case m.Dial():

@@ -88,11 +88,11 @@ class Outbox:
             self.transport.spread(connected, message.mesh, message.channel.value, message.payload)
         return datagrams == len(message.to)
 
-    def send_to_holders(self, message: m.SendToKeyHolders, now: float) -> None:
+    def send_on_all_connections(self, message: m.SendToKeyHolders, now: float) -> None:
         self._address_book.add_reflector(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
         if self._flush_if_ready(target):
-            self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)
+            self.transport.send_on_all_connections(target.curve, message.mesh, channel.value, message.payload)
         else:
             self._hold(target, m.SendNonMember(message.mesh, channel, target.curve, message.payload), now)
 

@@ -17,7 +17,7 @@ from smeg.documents.records import Member
 from smeg.edges.gossip.events import ConnectFailed, Reason
 from smeg.edges.gossip.targets import canonical_endpoint
 from smeg.edges.gossip.transport import Transport
-from smeg.edges.underlay.addresses import reachable
+from smeg.edges.underlay.addresses import has_route
 from smeg.edges.underlay.resolver import Resolver
 from smeg.membership.address_book import AddressBook
 from smeg.messages import DialResult
@@ -99,7 +99,7 @@ class PeerSearch:
         result, host = _RESULTS.get(event.reason), event.endpoint.host
         if result is not DialResult.NO_ANSWER:
             return result
-        if not reachable(event.endpoint):
+        if not has_route(event.endpoint):
             return DialResult.NO_ROUTE
         return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_on_link(host) else result
 
@@ -124,7 +124,7 @@ class PeerSearch:
         peer.results = {each: result for each, result in before.results.items() if each in peer.published}
         peer.results |= dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)
         self._resolver.resolve_again(target.endpoints, now)
-        transport.end_backing_off((target.curve,), now)
+        transport.close_stalled((target.curve,), now)
         peer.was_connected = transport.reaches(target.curve)
         peer.is_silent = peer.was_connected and before.was_connected
         if peer.was_connected:

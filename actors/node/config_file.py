@@ -11,7 +11,7 @@ from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.obstacles import refuse_exposed_files
-from smeg.edges.disk.restored_name import read_name
+from smeg.edges.disk.restored_name import read_restored_name
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
 from smeg.edges.system.daemon_user import belongs_to_daemon
@@ -30,7 +30,7 @@ def _parse(source: ConfigSource, found: ConfigText) -> Config:
     """Parse the text, locate the state folder, and use the node name that a restored backup has left there."""
     config = source.parse(found)
     folder = state_folder(config.state_dir)
-    if name := read_name(folder):
+    if name := read_restored_name(folder):
         config = source.parse(found, name)
     return replace(config, state_dir=folder)
 

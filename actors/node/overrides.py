@@ -18,7 +18,7 @@ from smeg.commands.values import Changed
 from smeg.config.configuration import Config
 from smeg.edges.as_root.protected_files import with_accepted_domains
 from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
-from smeg.edges.disk.shares_file import read_shared, write_shared
+from smeg.edges.disk.shares_file import read_shares_file, write_shares_file
 from smeg.replacing import replace
 
 Handler = Callable[[Config, A, int], tuple[Config, R]]
@@ -49,7 +49,7 @@ OVERRIDE_HANDLERS: dict[Command[Any, Any], Handler[Any, Any]] = {
 def with_overrides(config: Config) -> Config:
     """Apply the saved overrides to the configuration from the file."""
     config = with_accepted_domains(replace(config, name=node_name.effective_name(config)))
-    return replace(config, exit=read_exit_override(config.state_dir), shared=read_shared(config.state_dir))
+    return replace(config, exit=read_exit_override(config.state_dir), shared=read_shares_file(config.state_dir))
 
 
 def save_overrides(before: Config, after: Config) -> None:
@@ -59,4 +59,4 @@ def save_overrides(before: Config, after: Config) -> None:
     if after.exit != before.exit:
         write_exit_override(after.state_dir, after.exit)
     if after.shared != before.shared:
-        write_shared(after.state_dir, after.shared)
+        write_shares_file(after.state_dir, after.shared)

@@ -21,7 +21,7 @@ from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
-from smeg.edges.system.sysctls import CONF, ipv6_state, read_kernel_file
+from smeg.edges.system.sysctls import IPV6_CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses, resolve
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.kernel_routing import PROTOCOL
@@ -57,8 +57,8 @@ def collect_facts(
         tun_error=_tun_error(),
         ipv6=ipv6_state() != "absent",
         ipv6_disabled=ipv6_state() == "off",
-        forwarding=read_kernel_file(CONF / "all" / "forwarding") not in ("", "0"),
-        can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
+        forwarding=read_kernel_file(IPV6_CONF / "all" / "forwarding") not in ("", "0"),
+        can_forward_per_interface=(IPV6_CONF / "default" / "force_forwarding").exists(),
         bind_errors=_bind_errors(config),
         synchronised=_is_clock_synchronised(),
         wall=time.time(),

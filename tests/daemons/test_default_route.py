@@ -20,7 +20,7 @@ import pytest
 from scenarios.real.hosts import Host, World
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
-from smeg.edges.underlay.addresses import local_addresses, reachable
+from smeg.edges.underlay.addresses import has_route, local_addresses
 from smeg.model.tunnels.interface import DIRECT_MARK
 from tests.daemons.interface_on_host import GOSSIP_PORT
 from tests.daemons.internet_routes import FAR, SITE, WEB, interface_to, ip, pings
@@ -128,11 +128,11 @@ def test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not(hos
 
 def test_a_route_through_the_mesh_does_not_make_a_member_reachable(hosts: Hosts) -> None:
     far = Endpoint(str(FAR), 1)
-    assert call_on(hosts.near, reachable, far)
+    assert call_on(hosts.near, has_route, far)
     assert str(NEAR_INSIDE) not in call_on(hosts.near, local_addresses)
     ip(hosts.near, "route", "del", "default")
     assert interface_to(hosts.near, FAR) == "smeg-test"
-    assert not call_on(hosts.near, reachable, far)
+    assert not call_on(hosts.near, has_route, far)
     assert str(NEAR_INSIDE) not in call_on(hosts.near, local_addresses)
     ip(hosts.near, "route", "add", "default", "via", str(hosts.gate.address(6)))
 

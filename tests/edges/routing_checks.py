@@ -11,7 +11,7 @@ import orjson
 
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
 from smeg.edges.netlink.host_routes import Coverage, default_routes, read_route_coverage, routed_ipv4
-from smeg.edges.netlink.route_listing import MAX_LISTED, routes_to
+from smeg.edges.netlink.route_listing import MAX_DUMPED_ROUTES, routes_to
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.errors import Problem
@@ -160,7 +160,7 @@ def a_wrong_answer_counts_only_if_it_outlasts_fresh_readings_of_the_host(folder:
 
 def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: Path) -> None:
     sh(NETWORKS)
-    many = [each for n in range(2 * MAX_LISTED) for each in (f"9.{n >> 8}.{n & 255}.0/24", f"2001:1:{n:x}::/48")]
+    many = [each for n in range(2 * MAX_DUMPED_ROUTES) for each in (f"9.{n >> 8}.{n & 255}.0/24", f"2001:1:{n:x}::/48")]
     (folder / "routes").write_text("".join(f"route add {each} dev wan proto bird\n" for each in many))
     sh(f"ip -batch {folder}/routes; ip route add 10.7.9.0/24 dev lan proto bird; ip route add 10.7.3.77 dev lan")
     found = routed_ipv4(routes_to([HOME.address.network]))
@@ -171,7 +171,7 @@ def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: P
     ]
     assert read_route_coverage([mapped(LAN)])[mapped(LAN)][1] is Coverage.WHOLE
     with closing(RouteChanges()) as changes:
-        changes.follow([FAR_LAN])
+        changes.set_networks([FAR_LAN])
         for network, matters in (("192.168.8.0/24", False), ("192.168.7.9", True), ("192.0.0.0/8", True)):
             sh(f"ip route add {network} dev wan proto bird")
             assert changes.take_changed(0.0) is matters

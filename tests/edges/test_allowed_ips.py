@@ -78,5 +78,5 @@ def test_after_a_failure_peers_are_set_as_a_whole() -> None:
     known = AllowedIps()
     peer = SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:3])))
     known.apply_as_deltas([peer])
-    known.forget()
+    known.invalidate()
     assert known.apply_as_deltas([peer]) == [peer]

@@ -18,7 +18,7 @@ import pytest
 
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.underlay.addresses import MESH_PREFIX, local_addresses, reachable, resolve
+from smeg.edges.underlay.addresses import MESH_PREFIX, has_route, local_addresses, resolve
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
 from tests.edges import backend_conformance
@@ -160,8 +160,8 @@ def test_a_port_out_of_range_is_refused(port: int) -> None:
 
 
 def test_the_loopback_is_reachable_and_a_name_is_no_endpoint() -> None:
-    assert reachable(Endpoint("127.0.0.1", 9))
-    assert not reachable(Endpoint("not-an-address", 9))
+    assert has_route(Endpoint("127.0.0.1", 9))
+    assert not has_route(Endpoint("not-an-address", 9))
 
 
 def test_addresses_of_meshes_loopback_and_links_are_not_offered() -> None:

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.keys import Secret
-from smeg.edges.disk.backup import READY, STAGED, restore_archive
+from smeg.edges.disk.backup import COMMITTED_FOLDER, STAGING_FOLDER, restore_archive
 from smeg.edges.disk.backup_encryption import seal, unseal
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.ended_meshes import read_ended_meshes
-from smeg.edges.disk.shares_file import read_shared, write_shared
+from smeg.edges.disk.shares_file import read_shares_file, write_shares_file
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.local.authority import create_mesh
@@ -46,7 +46,7 @@ def backed_up(folder: Path) -> bytes:
     loaded = store.load()
     mesh = create_mesh("home", loaded.identity, loaded.curve, secret("w"), "smeg-home", 51820, os.urandom, WALL)
     store.save_mesh(mesh)
-    write_shared(folder, SHARED)
+    write_shares_file(folder, SHARED)
     assert store.only_here() == {mesh.id}
     archive = store.take_backup().read_bytes()
     store.close()
@@ -60,7 +60,7 @@ def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: 
     old, new = load(tmp_path / "old"), load(tmp_path / "new")
     assert new.meshes[0].stale
     assert new.meshes[0].restored > 0
-    assert read_shared(tmp_path / "new") == SHARED
+    assert read_shares_file(tmp_path / "new") == SHARED
     assert replace(new, meshes=(replace(new.meshes[0], restored=0, stale=False),)) == old
     assert not list((tmp_path / "new").glob(".*"))
     store = Store(tmp_path / "new", os.urandom)
@@ -94,10 +94,10 @@ def test_nothing_changes_when_it_is_damaged_and_a_crash_does_not_leave_half_of_i
     assert caught.value.problem.code == "backup-damaged"
     assert load(folder) == before
     # The machine is switched off before all files are written, and then before all files are moved to their places.
-    shutil.copytree(tmp_path / "old" / "meshes", folder / STAGED / "meshes")
+    shutil.copytree(tmp_path / "old" / "meshes", folder / STAGING_FOLDER / "meshes")
     assert load(folder) == before
-    shutil.copytree(tmp_path / "old", folder / READY)
-    os.replace(folder / READY / "curve.key", folder / "curve.key")
+    shutil.copytree(tmp_path / "old", folder / COMMITTED_FOLDER)
+    os.replace(folder / COMMITTED_FOLDER / "curve.key", folder / "curve.key")
     assert load(folder) == load(tmp_path / "old")
 
 

@@ -16,7 +16,7 @@ import pytest
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.serving.code_client import fetch_token
 from smeg.edges.serving.code_offering import local_address, offer_token
-from smeg.edges.serving.code_server import MAX_SILENT
+from smeg.edges.serving.code_server import MAX_SILENT_CONNECTIONS
 from smeg.errors import LocalError
 from smeg.local.codes.code_words import FIRST
 from smeg.local.codes.short_codes import ATTEMPTS, Code
@@ -41,7 +41,7 @@ def silent() -> Iterator[ExitStack]:
 def test_silent_connections_keep_nobody_from_using_a_code(silent: ExitStack, host: str) -> None:
     port = free_port()
     code = Code(*offer_token("the token", SECONDS, port), Endpoint(host, port))
-    for _ in range(2 * MAX_SILENT):
+    for _ in range(2 * MAX_SILENT_CONNECTIONS):
         silent.enter_context(socket.create_connection((host, port)))
     assert fetch_token(code) == ("the token", code.endpoint)
 

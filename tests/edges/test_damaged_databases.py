@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.disk.document_table import MAX_DAMAGED
+from smeg.edges.disk.document_table import MAX_DAMAGED_COPIES
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
 from smeg.model.storage.manifest import Manifest, ManifestEntry, Topic
@@ -91,11 +91,11 @@ def test_a_damaged_database_costs_documents_but_no_key_and_no_mesh(tmp_path: Pat
 
 def test_only_the_newest_damaged_databases_are_kept(tmp_path: Path) -> None:
     keep(tmp_path / "state", mesh())
-    for number in range(MAX_DAMAGED + 3):
+    for number in range(MAX_DAMAGED_COPIES + 3):
         (tmp_path / "state" / "state.db").write_text(f"broken {number}")
         assert codes(load(tmp_path / "state")) == ["database-damaged"]
     kept = sorted((tmp_path / "state").glob("state.db.damaged-*"))
-    assert [path.read_text() for path in kept] == [f"broken {number}" for number in range(3, MAX_DAMAGED + 3)]
+    assert [path.read_text() for path in kept] == [f"broken {number}" for number in range(3, MAX_DAMAGED_COPIES + 3)]
 
 
 def test_a_newer_database_is_refused_and_not_touched(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from smeg.edges.gossip.descriptors import own_address, round_trip, source, tcp_info
+from smeg.edges.gossip.descriptors import local_address, round_trip, source, tcp_info
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
@@ -22,7 +22,7 @@ def test_the_kernel_reports_both_ends_of_a_connection_and_its_received_bytes(hos
             assert measured is not None
             assert measured.received == 5
             assert 0 < round_trip(one.fileno()).smoothed < 1
-            assert own_address(other.fileno()) == host
+            assert local_address(other.fileno()) == host
             assert source(other.fileno()) == ("::/64" if ":" in host else host)
 
 
@@ -30,5 +30,5 @@ def test_a_descriptor_that_was_opened_anew_as_something_else_tells_nothing() -> 
     one, other = socket.socketpair()
     with one, other, socket.socket(socket.AF_NETLINK, socket.SOCK_RAW) as netlink, open("/dev/null") as file:
         for descriptor in (one.fileno(), file.fileno(), 9999):
-            assert (tcp_info(descriptor), own_address(descriptor), source(descriptor)) == (None, "", "")
+            assert (tcp_info(descriptor), local_address(descriptor), source(descriptor)) == (None, "", "")
         assert (tcp_info(netlink.fileno()), source(netlink.fileno())) == (None, "")

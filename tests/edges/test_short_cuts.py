@@ -60,7 +60,7 @@ def back_off(sender: Node, receiver: Node, port: int) -> None:
 def test_a_connection_that_works_is_kept(stack: ExitStack) -> None:
     server, client = Outside(stack).pair()
     for one, other in ((server, client), (client, server)):
-        one.transport.end_backing_off({other.key}, time.monotonic())
+        one.transport.close_stalled({other.key}, time.monotonic())
         one.transport.send(other.key, MESH, CHANNEL, b"hello")
     assert until(lambda: server.messages and client.messages, server, client)
     assert not client.events_of(Disconnected)
@@ -70,9 +70,9 @@ def test_a_connection_that_works_is_kept(stack: ExitStack) -> None:
 def test_a_connection_that_the_other_end_has_made_is_ended_only_for_the_named_key(stack: ExitStack) -> None:
     server, client = Outside(stack).pair(patient(QUICK))
     back_off(server, client, server.transport.port)
-    server.transport.end_backing_off({server.key}, time.monotonic())
+    server.transport.close_stalled({server.key}, time.monotonic())
     assert server.transport.reaches(client.key)
-    server.transport.end_backing_off({client.key}, time.monotonic())
+    server.transport.close_stalled({client.key}, time.monotonic())
     assert not server.transport.reaches(client.key)
 
 

@@ -25,7 +25,7 @@ from smeg.edges.gossip.events import (
     Reason,
     TcpConnected,
 )
-from smeg.edges.gossip.targets import RETRIED_WITHIN
+from smeg.edges.gossip.targets import RETRY_REPORT_TIMEOUT
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
@@ -71,7 +71,7 @@ def test_a_restarted_daemon_is_seen_as_lost_then_refusing_then_connected(outside
 
 
 def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) -> None:
-    client = outside.node(Limits(retry_first=0.1, retry_max=2.0, connect=500.0, answer=500.0))
+    client = outside.node(Limits(min_backoff=0.1, max_backoff=2.0, connect=500.0, answer=500.0))
     gone = Endpoint(HOST, free_port())
     now, waits = 1000.0, []
     client.transport.dial(bytes(32), (gone,), now)
@@ -80,7 +80,7 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
         while not client.events:
             assert time.monotonic() < deadline
             zmq.zmq_poll([(client.transport.descriptor(), zmq.POLLIN)], 10)
-            now += RETRIED_WITHIN
+            now += RETRY_REPORT_TIMEOUT
             client.step(now)
         again = client.deadline
         assert again is not None
@@ -98,7 +98,7 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
 
 
 def test_a_host_that_is_late_with_handshakes_gets_ever_more_time_until_it_has_answered(outside: Outside) -> None:
-    limits = Limits(handshake=3.0, retry_first=1.0, retry_max_if_accepted=1.0)
+    limits = Limits(handshake=3.0, min_backoff=1.0, max_backoff_if_accepted=1.0)
     server, client = outside.node(), outside.node(limits)
     now = 1000.0
     client.transport.dial(server.key, (server.at(),), now)
@@ -166,7 +166,7 @@ def test_a_key_that_is_no_longer_at_an_endpoint_does_not_make_the_new_key_fail(o
 
 
 def test_in_a_new_network_the_wait_between_attempts_ends(outside: Outside) -> None:
-    patient = Limits(retry_first=0.02, retry_max=1000.0)
+    patient = Limits(min_backoff=0.02, max_backoff=1000.0)
     client, now = outside.node(patient), time.monotonic()
     client.transport.dial(x25519_public(new_secret(os.urandom)), (Endpoint(HOST, free_port()),), now)
     for _ in range(100):
@@ -177,7 +177,7 @@ def test_in_a_new_network_the_wait_between_attempts_ends(outside: Outside) -> No
     assert client.deadline > now + 10
     client.transport.reset_backoff(now)
     client.step(now)
-    assert client.deadline <= now + patient.retry_first
+    assert client.deadline <= now + patient.min_backoff
 
 
 def test_after_a_change_of_the_port_the_former_port_stays_open_with_its_connections(outside: Outside) -> None:
@@ -265,7 +265,7 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
 
 
 def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outside: Outside) -> None:
-    client = outside.node(Limits(idle=0.5, retry_first=0.02, retry_max=0.1))
+    client = outside.node(Limits(idle=0.5, min_backoff=0.02, max_backoff=0.1))
     client.transport.dial(bytes(32), (Endpoint(HOST, free_port()),), time.monotonic())
 
     assert until(lambda: len(client.refusals()) >= 2, client)
@@ -274,7 +274,7 @@ def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outsid
 
 
 def test_dialling_again_out_of_turn_waits_for_nothing_and_changes_no_turn(outside: Outside) -> None:
-    client = outside.node(Limits(retry_first=50.0, retry_max=50.0))
+    client = outside.node(Limits(min_backoff=50.0, max_backoff=50.0))
     first, second = Endpoint(HOST, free_port()), Endpoint(HOST, free_port())
     client.transport.dial(bytes(32), (first, second), time.monotonic())
     assert until(lambda: client.refusals() == [first], client)
@@ -313,7 +313,7 @@ def test_the_end_of_a_members_last_inbound_connection_is_reported(outside: Outsi
 def test_a_connection_that_this_node_cuts_is_not_reported_as_closed(outside: Outside) -> None:
     server, stranger = (
         outside.node(Limits(non_member_lifetime=0.3)),
-        outside.node(Limits(retry_first=50.0, retry_max=50.0)),
+        outside.node(Limits(min_backoff=50.0, max_backoff=50.0)),
     )
     stranger.dial(server)
 

@@ -18,7 +18,7 @@ from smeg.edges.gossip import connections
 from smeg.edges.gossip.connections import SWEEP_ALL_EVERY, Connections
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
-from smeg.edges.gossip.listener import SILENT_FLOOD_SHOWN_FOR
+from smeg.edges.gossip.listener import PROBLEM_HOLD_SECONDS
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -179,7 +179,7 @@ def test_silent_connections_of_one_address_keep_neither_strangers_nor_members_ou
     assert not drained(elsewhere)
     (crowded,) = server.transport.problems()
     assert "127.0.0.1 " in crowded.message
-    server.step(time.monotonic() + SILENT_FLOOD_SHOWN_FOR)
+    server.step(time.monotonic() + PROBLEM_HOLD_SECONDS)
     assert server.transport.problems() == []
 
 
@@ -195,7 +195,7 @@ def test_a_node_without_room_blames_its_limit_of_open_files_and_no_member(outsid
     (full,) = server.transport.problems()
     assert (full.code, "limit of 32 connections" in full.message) == ("connections-full", True)
     assert "hard limit of open files" in full.hint
-    server.step(time.monotonic() + SILENT_FLOOD_SHOWN_FOR)
+    server.step(time.monotonic() + PROBLEM_HOLD_SECONDS)
     assert server.transport.problems() == []
 
 

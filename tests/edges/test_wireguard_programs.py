@@ -15,8 +15,8 @@ from tests.helpers.nodes import Node, make_world
 
 @pytest.fixture
 def install(tmp_path, monkeypatch):
-    monkeypatch.setattr(programs, "OWN_FOLDER", str(tmp_path / "own"))
-    monkeypatch.setattr(programs, "FOLDERS", (str(tmp_path / "last"),))
+    monkeypatch.setattr(programs, "BUNDLED_FOLDER", str(tmp_path / "own"))
+    monkeypatch.setattr(programs, "EXTRA_FOLDERS", (str(tmp_path / "last"),))
     monkeypatch.setenv("PATH", f"{tmp_path / 'first'}:{tmp_path / 'second'}:relative:/usr/bin:/bin")
 
     def install(folder, name, says):
@@ -34,7 +34,7 @@ def test_the_newest_is_chosen_wherever_it_is_and_whatever_it_is_called(install):
     newest = install("last", "wireguard", "echo wireguard-go v0.0.20250522; echo; echo 'Userspace WireGuard daemon'")
     install("second", "wireguard-go", "echo wireguard-go 0.0.20230223")
     assert programs.choose_program("wireguard-go") == newest
-    assert programs.version(newest) == (0, 0, 20250522)
+    assert programs.query_version(newest) == (0, 0, 20250522)
 
 
 def test_of_equals_the_first_on_the_path_is_chosen(install):
@@ -104,10 +104,10 @@ def test_a_large_program_is_recognised_as_fast_without_being_read_into_memory(in
         file.write(b"handleVirtioRead")
     tracemalloc.start()
     try:
-        version, (_, peak) = programs.version(program), tracemalloc.get_traced_memory()
+        version, (_, peak) = programs.query_version(program), tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert version == programs.FIRST_FAST_VERSION
+    assert version == programs.FIRST_BATCHING_VERSION
     assert peak < place / 4
 
 
@@ -135,9 +135,9 @@ def test_doctor_learns_from_the_daemon_that_a_slow_one_still_runs_and_does_not_r
         done = node.host.run([sys.executable, "-c", DOCTOR, str(tmp_path / "first")], check=False)
     assert f"runs {installed} --version" in done.stderr
     assert "runs /proc/" not in done.stderr
-    version = programs.version(real)
+    version = programs.query_version(real)
     warnings = [row for row in json.loads(done.stdout)["checks"] if "is slow" in row["message"]]
-    expected = [(".".join(map(str, version)), "stop")] if version < programs.FIRST_FAST_VERSION else []
+    expected = [(".".join(map(str, version)), "stop")] if version < programs.FIRST_BATCHING_VERSION else []
     assert [(row["message"].split()[1], row["hint"].split()[0]) for row in warnings] == expected
 
 

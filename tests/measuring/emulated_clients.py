@@ -32,7 +32,7 @@ import msgspec
 import zmq
 
 from smeg.documents.keys import NodeKey, Secret, x25519_public
-from smeg.edges.gossip.descriptors import own_address
+from smeg.edges.gossip.descriptors import local_address
 from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
 from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
 from smeg.liveness.heartbeat import HeartbeatMessage
@@ -188,7 +188,7 @@ class EmulatedClients:
             if client := self._by_descriptor.pop(event.value, None):
                 client.is_connected = False
                 self._datagrams.forget_offer(client.number)
-            if event.kind == zmq.EVENT_CONNECTED and (client := self._by_address.get(own_address(event.value))):
+            if event.kind == zmq.EVENT_CONNECTED and (client := self._by_address.get(local_address(event.value))):
                 self._by_descriptor[event.value] = client
                 self._router.send_multipart([client.routing_id, *HELLO_FRAMES])
 

@@ -15,7 +15,7 @@ from statistics import median
 from typing import Any
 
 from scenarios.real.hosts import Host, Process, World
-from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, version
+from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, query_version
 from smeg.edges.wireguard.relay_rules import MIXED_MILLISECONDS
 from tests.measuring.pairs import PATIENCE, ask, received
 from tests.measuring.processes import processor_seconds, speed
@@ -148,7 +148,7 @@ def _medians(today: RelayedMesh, before: RelayedMesh, rounds: int) -> dict[str, 
 def measure(rounds: int) -> Iterator[tuple[str, str]]:
     """Medians of so many transfers."""
     with World() as world:
-        program = ".".join(map(str, version(choose_program(DEFAULT_NAME)) or ()))
+        program = ".".join(map(str, query_version(choose_program(DEFAULT_NAME)) or ()))
         yield "WireGuard", "in the kernel" if world.wireguard() == "kernel" else f"{DEFAULT_NAME} {program}"
     with released() as environment:
         for joining in (False, True):

@@ -56,7 +56,7 @@ def test_a_manifest_keeps_the_keys_that_the_installer_of_a_release_reads(recorde
 def test_the_unit_is_replaced_in_its_folder_and_the_daemon_keeps_its_user(recorded: dict[str, Any]) -> None:
     """A package does not replace an administrator's copy of a unit, so the variables of the old unit have to stay."""
     assert Path(UNITS) == service.UNITS
-    assert recorded["layout"]["/var/lib/smegmesh"]["owner"] == daemon_user.NAME
+    assert recorded["layout"]["/var/lib/smegmesh"]["owner"] == daemon_user.USER_NAME
     lines = recorded["texts"][f"{UNITS}/smeg-node.service"].splitlines()
     (variable,) = (line for line in lines if line.startswith("Environment="))
     assert variable in service.unit_text().splitlines()

@@ -9,7 +9,7 @@ import threading
 from ipaddress import ip_network
 
 from smeg.config.configuration import Config
-from smeg.edges.firewalls.firewall_chains import has_legacy
+from smeg.edges.firewalls.firewall_chains import has_legacy_table
 from smeg.edges.firewalls.firewalld import Policy
 from smeg.edges.system.commands import run
 from smeg.edges.system.root_requests import ChangeIptables, EnsurePolicy, HasLegacyIptables, PolicyOpening
@@ -23,7 +23,7 @@ def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, c
     """Returns the value of the response, as `smeg/edges/system/root_requests.py` documents it for each request."""
     match request:
         case HasLegacyIptables(family, table):
-            return has_legacy(family, table)
+            return has_legacy_table(family, table)
         case ChangeIptables(program, action, chain, options):
             words = [word for option in options for word in option.split(" ", 1)]
             return run([program, "-w", "4", action, chain, *words]).error

@@ -28,11 +28,11 @@ _REVERSE_ZONE_OF_MESH = re.compile(
 """A /64 in fd00::/8, or a private /16."""
 _hosts_file = cache(HostsFile)
 _write_lock = threading.Lock()
-Accepted = Callable[[], Container[str]]
+DomainReader = Callable[[], Container[str]]
 """Reads the accepted domains. Called only for external names, so that a failure cannot affect the mesh zones."""
 
 
-def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: Accepted) -> tuple[bool, frozenset[str]]:
+def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: DomainReader) -> tuple[bool, frozenset[str]]:
     path, zone = request.file
     if not path or not any(zone == config.dns_zone and path == _hosts_file_of(config) for config in configs):
         raise ValueError("this hosts file is not configured with this zone")
@@ -62,13 +62,13 @@ def _mesh_address(packed: bytes) -> IPv4Address | IPv6Address:
     return address
 
 
-def register(request: RegisterAtResolved, configs: Sequence[Config], accepted: Accepted) -> CommandSequence:
+def register(request: RegisterAtResolved, configs: Sequence[Config], accepted: DomainReader) -> CommandSequence:
     if not any(_config_allows(config, request, accepted) for config in configs):
         raise ValueError("this DNS server is not configured for these domains")
     return run_registration(request.interface, request.server, request.domains, time.monotonic())
 
 
-def _config_allows(config: Config, request: RegisterAtResolved, accepted: Accepted) -> bool:
+def _config_allows(config: Config, request: RegisterAtResolved, accepted: DomainReader) -> bool:
     # With `dnsPort: 0`, the kernel has chosen the port.
     port = config.dns_port or int(request.server.rpartition(":")[2])
     servers = {str(Endpoint(str(address), port)) for address in config.dns_address if config.dns_resolved}

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from smeg.config.configuration import Config
-from smeg.edges.system.daemon_user import NAME, belongs_to_daemon, own_capabilities
-from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, version
+from smeg.edges.system.daemon_user import USER_NAME, belongs_to_daemon, own_capabilities
+from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, query_version
 from smeg.errors import LocalError
 
 _ABSOLUTE_PATH = re.compile(r"""(?<![\w./])/[^\s<>'";|&(),]*""")
@@ -40,7 +40,7 @@ def exposed_files(config: Config, config_file: str) -> Iterator[str]:
         if file and any(Path(path).is_relative_to(state_folder) for path in _absolute_and_real(file)):
             yield f"{description} ({file}) is in the state folder"
         elif file and belongs_to_daemon(Path(file)):
-            yield f"{description} ({file}) belongs to the user {NAME}"
+            yield f"{description} ({file}) belongs to the user {USER_NAME}"
 
 
 def _absolute_and_real(file: str) -> tuple[str, str]:
@@ -59,5 +59,5 @@ def missing_access(config: Config) -> Iterator[str]:
         for folder in (path, *path.parents):
             if folder.exists() and not folder.stat().st_mode & stat.S_IXOTH:
                 yield f"{folder} is closed to other users"
-    if program and config.wireguard_program != DEFAULT_NAME and version(program) is None:
+    if program and config.wireguard_program != DEFAULT_NAME and query_version(program) is None:
         yield f"wireguardProgram ({program}) is not wireguard-go"

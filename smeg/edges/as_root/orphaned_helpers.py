@@ -10,11 +10,11 @@ import os
 import signal
 from pathlib import Path
 
-from smeg.edges.as_root.serving import HELPER_END_SECONDS, PROCESS_NAME
+from smeg.edges.as_root.serving import HELPER_EXIT_SECONDS, PROCESS_NAME
 from smeg.edges.system.daemon_user import User
 from smeg.edges.system.other_process import OtherProcess
 
-_WAIT_SECONDS = HELPER_END_SECONDS + 1.0
+_WAIT_SECONDS = HELPER_EXIT_SECONDS + 1.0
 
 
 def kill_orphaned_helpers(daemon: User) -> None:

@@ -1,6 +1,7 @@
 """Forks a root helper, and drops the daemon's privileges to its own user.
 
-This happens if the daemon starts as root, and the systemd unit sets `VARIABLE` or that user owns the state folder.
+This happens if the daemon starts as root, and the systemd unit sets `OWN_USER_VARIABLE` or that user owns the state
+folder.
 """
 
 from __future__ import annotations
@@ -22,12 +23,12 @@ from smeg.edges.disk.lock import is_locked, wait_until_unlocked
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system import root_helper
 from smeg.edges.system.config_source import ConfigSource
-from smeg.edges.system.daemon_user import MEMORY_FOLDER, NAME, User, belongs_to_daemon, daemon_user, drop_privileges
+from smeg.edges.system.daemon_user import TMPFS_FOLDER, USER_NAME, User, belongs_to_daemon, daemon_user, drop_privileges
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 
-VARIABLE = "SMEGMESH_OWN_USER"
+OWN_USER_VARIABLE = "SMEGMESH_OWN_USER"
 _MANUAL_HINT = "see `smeg-cli manual rights`"
 
 
@@ -51,10 +52,10 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
     config, user = source.parse(config_text), daemon_user()
     folder = state_folder(config.state_dir)
     is_user_owned = belongs_to_daemon(folder)
-    if not is_user_owned and (clean_up or os.environ.get(VARIABLE) != "yes"):
+    if not is_user_owned and (clean_up or os.environ.get(OWN_USER_VARIABLE) != "yes"):
         return NOT_SEPARATED
     if user is None:
-        return Separation(has_helper=False, obstacle=f"this host has no user {NAME}")
+        return Separation(has_helper=False, obstacle=f"this host has no user {USER_NAME}")
     if is_user_owned:
         refuse_exposed_files(config, config_text.path)
     elif obstacle := next(chain(exposed_files(config, config_text.path), missing_access(config)), ""):
@@ -68,14 +69,14 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
         drop_privileges(user)
     except OSError as error:
         hint = f"leave the service the capabilities SETUID, SETGID and SETPCAP, or {_MANUAL_HINT}"
-        raise LocalError("no-permission", f"cannot become the user {NAME}: {error.strerror}", hint) from error
+        raise LocalError("no-permission", f"cannot become the user {USER_NAME}: {error.strerror}", hint) from error
     return Separation(has_helper=True)
 
 
 def _chown_state(folder: Path, user: User) -> None:
     """Recursively chown root's state folder to the user. The folder itself comes last: until then the user cannot
     change anything inside, and after a crash the next start finishes the work."""
-    with store_errors(f"give {folder} to the user {NAME}"):
+    with store_errors(f"give {folder} to the user {USER_NAME}"):
         for parent in reversed(folder.absolute().parents):
             if not parent.exists():
                 parent.mkdir()
@@ -92,11 +93,11 @@ def _chown_state(folder: Path, user: User) -> None:
 
 def _create_tmpfs_folder(user: User) -> None:
     # Where /run is read-only, the daemon does without this folder, and reports a full disk when that matters.
-    if not can_write(MEMORY_FOLDER.parent):
+    if not can_write(TMPFS_FOLDER.parent):
         return
-    with store_errors(f"create {MEMORY_FOLDER}"):
-        MEMORY_FOLDER.mkdir(mode=PRIVATE_FOLDER, exist_ok=True)
-        os.chown(MEMORY_FOLDER, *user, follow_symlinks=False)
+    with store_errors(f"create {TMPFS_FOLDER}"):
+        TMPFS_FOLDER.mkdir(mode=PRIVATE_FOLDER, exist_ok=True)
+        os.chown(TMPFS_FOLDER, *user, follow_symlinks=False)
 
 
 def _fork_helper(source: ConfigSource, config: Config, user: User) -> None:

@@ -20,7 +20,7 @@ from smeg.edges.serving.control_file import bound_control_socket
 from smeg.edges.system import root_requests as r
 from smeg.edges.system.command_sequence import CommandSequence
 from smeg.edges.system.config_source import ConfigSource, ConfigText
-from smeg.edges.system.daemon_user import NAME, User, belongs_to_daemon
+from smeg.edges.system.daemon_user import USER_NAME, User, belongs_to_daemon
 from smeg.edges.system.delayed_cleanup import remove_later
 from smeg.edges.system.hook_run import run_hook
 from smeg.edges.system.sockets import is_readable
@@ -40,7 +40,7 @@ class Caller(NamedTuple):
     descriptors: list[int]
     """File descriptors to pass to the daemon with the response."""
 
-    def give(self, descriptor: int) -> None:
+    def pass_descriptor(self, descriptor: int) -> None:
         self.until_closed.callback(os.close, descriptor)
         self.descriptors.append(descriptor)
 
@@ -100,16 +100,16 @@ class RequestHandler:
 
                 return handle_request(request, config)
             case r.OpenTun():
-                caller.give(os.open(TUN, os.O_RDWR))
+                caller.pass_descriptor(os.open(TUN, os.O_RDWR))
             case r.BindWireGuardSocket(interface):
-                caller.give(wireguard.bind(interface, self._user))
+                caller.pass_descriptor(wireguard.bind(interface, self._user))
             case r.ConnectToWireGuard(interface):
-                caller.give(wireguard.connect(interface))
+                caller.pass_descriptor(wireguard.connect(interface))
             case r.RemoveWireGuardSocket(interface):
                 wireguard.remove(interface)
         return None
 
-    def end(self) -> None:
+    def on_daemon_exit(self) -> None:
         """Called after the daemon has exited. Schedules the cleanup, if the daemon has requested it."""
         if self._cleanup_requested:
             remove_later(state_folder(self._configs[0].state_dir) / LOCK_FILE)
@@ -124,7 +124,7 @@ class RequestHandler:
         path = self._source.folder / accepted_names.FILE
         if belongs_to_daemon(path):
             raise LocalError(
-                "config-exposed", f"{path} belongs to the user {NAME}, so root cannot trust it", "remove it"
+                "config-exposed", f"{path} belongs to the user {USER_NAME}, so root cannot trust it", "remove it"
             )
         return accepted_names.read_accepted(path.parent)
 

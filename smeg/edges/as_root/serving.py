@@ -25,7 +25,7 @@ from smeg.problems.daemon import HELPER_FAILED
 PROCESS_NAME = "smeg-root"
 MAX_CALLS = 256
 """The maximum number of concurrent calls. Further ones are closed without a response."""
-HELPER_END_SECONDS = 1.0
+HELPER_EXIT_SECONDS = 1.0
 """After the daemon has exited, open calls have this long to kill their hooks and remove the control socket."""
 
 
@@ -47,10 +47,10 @@ def serve(daemon: socket.socket, handler: RequestHandler) -> None:
                 calls[-1].start()
             else:
                 os.close(descriptor)
-    deadline = time.monotonic() + HELPER_END_SECONDS
+    deadline = time.monotonic() + HELPER_EXIT_SECONDS
     for call in calls:
         call.join(deadline - time.monotonic())
-    handler.end()
+    handler.on_daemon_exit()
 
 
 def _serve_call(descriptor: int, decoder: json.Decoder[Request], handler: RequestHandler) -> None:

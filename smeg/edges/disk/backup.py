@@ -4,8 +4,9 @@
 `smeg-cli restore` decrypts it, and calls `restore_archive` while no daemon runs. Each restored mesh is marked as stale,
 so that the daemon first asks the other members for this node's newer documents.
 
-A restore is atomic. The files are unpacked into `STAGED`, renaming that to `READY` is the commit point, and then they
-are moved into place. After a crash, `finish_restore` completes a committed restore, or discards an uncommitted one.
+A restore is atomic. The files are unpacked into `STAGING_FOLDER`, renaming that to `COMMITTED_FOLDER` is the commit
+point, and then they are moved into place. After a crash, `finish_restore` completes a committed restore, or discards an
+uncommitted one.
 """
 
 from __future__ import annotations
@@ -36,14 +37,14 @@ from smeg.edges.disk.keyfiles import (
 )
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder
-from smeg.edges.disk.restored_name import write_name
+from smeg.edges.disk.restored_name import write_restored_name
 from smeg.errors import LocalError, RemoteError
 from smeg.local.persisted_state import documents_mentioning, load_persisted_state
 from smeg.replacing import replace
 
 MESHES = "meshes"
-STAGED = ".restoring"
-READY = ".restored"
+STAGING_FOLDER = ".restoring"
+COMMITTED_FOLDER = ".restored"
 _ARCHIVED_FILES = re.compile(
     r"identity\.key|curve\.key|api\.token|exit\.json|shares\.json"
     r"|meshes/[a-z0-9.-]{1,80}/(mesh\.json|manifest\.json|[a-z]+\.key(\.next)?)"
@@ -97,16 +98,16 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
             "which sets them aside; or give a configuration with another stateDir (--config)"
         )
         raise LocalError("has-meshes", f"there are already meshes in {folder}", hint)
-    staged = folder / STAGED
+    staged = folder / STAGING_FOLDER
     with store_errors(f"restore the state in {folder}"):
         _remove_folder(staged)
         try:
             _unpack(archive, staged)
             meshes = tuple(_mark_restored(staged))
-            write_name(staged, next((name for _, name in meshes if name), ""))
+            write_restored_name(staged, next((name for _, name in meshes if name), ""))
             if has_meshes and make_room is not None:
                 make_room()
-            os.rename(staged, folder / READY)
+            os.rename(staged, folder / COMMITTED_FOLDER)
         except BaseException:
             with suppress(OSError):
                 _remove_folder(staged)
@@ -118,9 +119,9 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
 
 def finish_restore(folder: Path) -> None:
     """Move restored files into the state folder, if there are any. Raises `LocalError` (`store-failed`)."""
-    ready = folder / READY
+    ready = folder / COMMITTED_FOLDER
     with store_errors(f"restore the state in {folder}"):
-        _remove_folder(folder / STAGED)
+        _remove_folder(folder / STAGING_FOLDER)
         if not ready.is_dir():
             return
         ensure_private_folder(folder / MESHES)

@@ -24,7 +24,7 @@ from smeg.problems.kind import DEFAULT_REMEDY
 
 DATABASE = "state.db"
 """The name of the database in a state folder."""
-MAX_DAMAGED = 5
+MAX_DAMAGED_COPIES = 5
 """How many damaged databases are kept."""
 
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
@@ -238,7 +238,7 @@ class DocumentTable:
     def _move_aside(self) -> Path:
         matches = (_DAMAGED_DATABASE.fullmatch(name) for name in os.listdir(self._path.parent))
         numbers = sorted(int(match[1]) for match in matches if match)
-        for number in numbers[: max(0, len(numbers) - MAX_DAMAGED + 1)]:
+        for number in numbers[: max(0, len(numbers) - MAX_DAMAGED_COPIES + 1)]:
             for suffix in ("", "-wal"):
                 append_suffix(self._path, f".damaged-{number}{suffix}").unlink(missing_ok=True)
         new_path = append_suffix(self._path, f".damaged-{numbers[-1] + 1 if numbers else 1}")

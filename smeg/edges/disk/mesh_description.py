@@ -28,9 +28,9 @@ from smeg.problems.daemon import MESH_FORMAT_TOO_NEW
 
 FORMAT = 1
 """The `format` field of `mesh.json`."""
-MAX_DESCRIPTION = 1 << 20
+MAX_DESCRIPTION_BYTES = 1 << 20
 """The maximum size of `mesh.json`, in bytes."""
-MAX_ADMISSION = 4096
+MAX_CERTIFICATES = 4096
 """The maximum number of certificates that prove this node's membership, including the chain of countersigners."""
 MAX_CONTACTS = 256
 MAX_ENDPOINTS = 32
@@ -42,7 +42,7 @@ PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
     "former": x25519_public,
 }
 """The key files of a mesh by their stem, and how to get the public key of each."""
-TEMPORARY_KEYS = ("planned", "former")
+ROTATION_KEYS = ("planned", "former")
 """The keys of a key rotation. Earlier versions reject them in `keys`, so each has its own field."""
 
 _FAILURE_TIME = struct.Struct(">8sq")
@@ -80,7 +80,7 @@ class Description(Struct, frozen=True):
     witnessed_deaths: tuple[bytes, ...] = ()
 
 
-def secrets(mesh: StoredMesh) -> dict[str, Secret]:
+def secret_keys(mesh: StoredMesh) -> dict[str, Secret]:
     """The secrets for the mesh's key files, by stem."""
     by_stem = {
         "wireguard": mesh.wireguard,
@@ -94,7 +94,7 @@ def secrets(mesh: StoredMesh) -> dict[str, Secret]:
 
 def encode(mesh: StoredMesh) -> bytes:
     """The `mesh.json` of a mesh. Raises `LocalError` (`mesh-invalid`) if it could not be read again."""
-    keys = {stem: base64(PUBLIC_KEY_OF[stem](secret)) for stem, secret in secrets(mesh).items()}
+    keys = {stem: base64(PUBLIC_KEY_OF[stem](secret)) for stem, secret in secret_keys(mesh).items()}
     body = {
         "format": FORMAT,
         "id": mesh.id,
@@ -102,7 +102,7 @@ def encode(mesh: StoredMesh) -> bytes:
         "root": base64(mesh.root),
         "interface": mesh.interface,
         "listenPort": mesh.listen_port,
-        "keys": {stem: key for stem, key in keys.items() if stem not in TEMPORARY_KEYS},
+        "keys": {stem: key for stem, key in keys.items() if stem not in ROTATION_KEYS},
         "admission": [base64(document) for document in mesh.admission],
         "contacts": [_contact_fields(contact) for contact in mesh.contacts],
     }
@@ -136,8 +136,8 @@ def encode(mesh: StoredMesh) -> bytes:
 
 def parse(data: bytes, mesh: str) -> Description:
     """The inverse of `encode`, and strict. Raises `ValueError`, or `LocalError` (`mesh-newer`) for a later format."""
-    if len(data) > MAX_DESCRIPTION:
-        raise ValueError(f"mesh.json is longer than {MAX_DESCRIPTION} bytes")
+    if len(data) > MAX_DESCRIPTION_BYTES:
+        raise ValueError(f"mesh.json is longer than {MAX_DESCRIPTION_BYTES} bytes")
     value: object = orjson.loads(data)
     match value:
         case {"format": int(version)} if version > FORMAT:
@@ -162,8 +162,8 @@ def parse(data: bytes, mesh: str) -> Description:
         raise ValueError("mesh.json belongs to another mesh")
     if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
         raise ValueError("mesh.json has an invalid name, interface or port")
-    has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*TEMPORARY_KEYS}
-    if has_unknown_keys or len(admission) > MAX_ADMISSION or len(contacts) > MAX_CONTACTS:
+    has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*ROTATION_KEYS}
+    if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
         raise ValueError("mesh.json has too many keys, certificates or contacts")
     overlap, former, temporary = _parse_rotation_keys(optional)
     return Description(

@@ -25,7 +25,14 @@ from smeg.edges.disk.keyfiles import (
     write_file,
     write_secret,
 )
-from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PUBLIC_KEY_OF, TEMPORARY_KEYS, Description, parse, secrets
+from smeg.edges.disk.mesh_description import (
+    MAX_DESCRIPTION_BYTES,
+    PUBLIC_KEY_OF,
+    ROTATION_KEYS,
+    Description,
+    parse,
+    secret_keys,
+)
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.manifest import Manifest
@@ -148,7 +155,7 @@ class MeshFolder:
     def stage(self, mesh: StoredMesh) -> None:
         """Write the key files. A replacement key stays in a `.next` file until `commit`."""
         ensure_private_folder(self.path)
-        for stem, key in secrets(mesh).items():
+        for stem, key in secret_keys(mesh).items():
             path = self.path / f"{stem}.key"
             present = _read_key(path)
             if present != key:
@@ -186,7 +193,7 @@ class MeshFolder:
             self.remove()
             return None
         kept = self._rename("left")
-        for stem in ("wireguard", *TEMPORARY_KEYS):
+        for stem in ("wireguard", *ROTATION_KEYS):
             for suffix in (".key", ".key.next"):
                 (kept / f"{stem}{suffix}").unlink(missing_ok=True)
         (kept / MANIFEST).unlink(missing_ok=True)
@@ -208,7 +215,7 @@ class MeshFolder:
         """The contents of `mesh.json`. Raises `ValueError` if it is missing or damaged."""
         try:
             with open(self._description, "rb") as file:
-                data = file.read(MAX_DESCRIPTION + 1)
+                data = file.read(MAX_DESCRIPTION_BYTES + 1)
         except (FileNotFoundError, IsADirectoryError, NotADirectoryError) as error:
             raise ValueError("it has no mesh.json") from error
         return parse(data, self.path.name)
@@ -225,7 +232,7 @@ class MeshFolder:
                 else:
                     staged.unlink()
                 sync_folder(self.path)
-            if stem in TEMPORARY_KEYS and stem not in public_keys and os.path.lexists(path):
+            if stem in ROTATION_KEYS and stem not in public_keys and os.path.lexists(path):
                 path.unlink()
                 sync_folder(self.path)
 

@@ -17,13 +17,13 @@ FILE = "name"
 _MAX_BYTES = 64
 
 
-def write_name(folder: Path, name: str) -> None:
+def write_restored_name(folder: Path, name: str) -> None:
     """Raises `LocalError` (`store-failed`)."""
     if name and name != defaults(socket.gethostname(), True, os.environ).name:
         write_file(folder / FILE, f"{name}\n".encode(), PRIVATE_FILE)
 
 
-def read_name(folder: Path) -> str:
+def read_restored_name(folder: Path) -> str:
     """Empty if there is no such file."""
     with suppress(OSError, UnicodeDecodeError), open(folder / FILE, "rb") as file:
         return file.read(_MAX_BYTES).decode().strip()

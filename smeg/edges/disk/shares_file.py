@@ -12,7 +12,7 @@ from smeg.model.routes.local_shares import LocalShares, read_local_shares
 _FILE = "shares.json"
 
 
-def read_shared(folder: Path) -> LocalShares:
+def read_shares_file(folder: Path) -> LocalShares:
     """A missing or damaged file counts as no shared subnets."""
     try:
         return read_local_shares(orjson.loads((folder / _FILE).read_bytes()))
@@ -20,7 +20,7 @@ def read_shared(folder: Path) -> LocalShares:
         return LocalShares()
 
 
-def write_shared(folder: Path, shared: LocalShares) -> None:
+def write_shares_file(folder: Path, shared: LocalShares) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
     ensure_private_folder(folder)
     write_file(folder / _FILE, orjson.dumps(shared.fields()) + b"\n", PRIVATE_FILE)

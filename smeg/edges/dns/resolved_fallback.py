@@ -20,7 +20,7 @@ from smeg.edges.dns.nameservers import Server
 from smeg.edges.dns.resolved_scopes import UnknownScopesError, read_servers
 from smeg.edges.system.commands import run
 
-FIXED_IN = 257
+FIXED_IN_VERSION = 257
 READ_AGAIN_SECONDS = 60.0
 """The polling interval on a host at risk, because not every change of servers touches a file."""
 _RESOLVED_FILES = ("/run/systemd/resolve/io.systemd.Resolve", "/run/systemd/resolve/resolv.conf")
@@ -40,7 +40,7 @@ def _assess(own: Collection[Server]) -> _Assessment:
         return _Assessment(error=str(error))
     # resolved does not report its version, but busctl comes from the same systemd release.
     version = re.match(r"systemd (\d+)", run(["busctl", "--version"]).output) if fallback else None
-    is_fixed = version is not None and int(version[1]) >= FIXED_IN
+    is_fixed = version is not None and int(version[1]) >= FIXED_IN_VERSION
     return _Assessment(bool(fallback) and not is_fixed, bool(regular - set(own)))
 
 

@@ -26,7 +26,7 @@ from smeg.model.host_setup.kernel_routing import Network
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.routes import CONTAINERS_BLOCKED
 
-MAX_NAMED = 3
+MAX_SHOWN = 3
 _OPTION = re.compile(r'(! )?(-[\w-]+)((?: (?:"[^"]*"|[^-!\s]\S*))*)')
 _IGNORED_OPTIONS = ("-A", "-m", "--comment")
 _PROTOCOLS = ("tcp", "udp", "sctp", "icmp", "icmpv6", "icmp6", "l4proto")
@@ -111,12 +111,12 @@ def _problem(
     listings: Iterable[str], interfaces: Iterable[str], networks: Iterable[Network], destinations: Iterable[Network]
 ) -> Problem:
     addresses = list(dict.fromkeys(str(each[0] if each.num_addresses == 1 else each) for each in destinations))
-    more = f" and {len(addresses) - MAX_NAMED} more" if len(addresses) > MAX_NAMED else ""
+    more = f" and {len(addresses) - MAX_SHOWN} more" if len(addresses) > MAX_SHOWN else ""
     subnets = tuple(dict.fromkeys(map(str, networks)))
     shared = ", ".join(subnets)
     commands = ", ".join(f"`{each}`" for each in dict.fromkeys(listings))
     message = (
-        f"the firewall drops the packets of members for {', '.join(addresses[:MAX_NAMED])}{more} in {shared} before "
+        f"the firewall drops the packets of members for {', '.join(addresses[:MAX_SHOWN])}{more} in {shared} before "
         f"routing (see {commands})"
     )
     problem = CONTAINERS_BLOCKED.problem(message, interfaces=":".join(dict.fromkeys(interfaces)))

@@ -119,7 +119,7 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
     seen: set[tuple[str, int]] = set()
     for program, family in ((name, family) for name, family in _IPTABLES if family in families):
         path = find_program(f"{program}-save")
-        if path is None or (program.endswith("-legacy") and not has_legacy(family, "filter")):
+        if path is None or (program.endswith("-legacy") and not has_legacy_table(family, "filter")):
             continue
         # `iptables` may be a link to `iptables-legacy`.
         variant = os.path.realpath(path), family
@@ -171,7 +171,7 @@ def fingerprint(legacy_table: str) -> Fingerprint:
 def _legacy_listings(table: str) -> Iterator[tuple[str, CommandResult]]:
     """Yield (program, listing) for each legacy iptables with this table. Listing a missing one would create it."""
     for program, family in _IPTABLES:
-        if program.endswith("-legacy") and find_program(f"{program}-save") and has_legacy(family, table):
+        if program.endswith("-legacy") and find_program(f"{program}-save") and has_legacy_table(family, table):
             yield program, run([f"{program}-save", "-t", table])
 
 
@@ -179,7 +179,9 @@ def _read_has_legacy(family: int, table: str) -> bool:
     return table in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
 
 
-has_legacy = here_or_in_helper(_read_has_legacy, lambda family, table: ask(HasLegacyIptables(family, table), bool))
+has_legacy_table = here_or_in_helper(
+    _read_has_legacy, lambda family, table: ask(HasLegacyIptables(family, table), bool)
+)
 """Whether legacy iptables has this table. Only root can read that, so a daemon may ask its root helper."""
 
 

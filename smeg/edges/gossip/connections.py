@@ -20,7 +20,7 @@ from msgspec import Struct
 
 from smeg.edges.gossip.descriptors import (
     is_backing_off,
-    own_address,
+    local_address,
     remote_address,
     round_trip,
     shut_down,
@@ -288,11 +288,11 @@ class Connections:
 
     def addresses_lost(self, addresses: Collection[str]) -> None:
         """Close the connections to local addresses that this host has lost. Nothing else would report them dead."""
-        for descriptor in [descriptor for descriptor in self._open if own_address(descriptor) in addresses]:
+        for descriptor in [descriptor for descriptor in self._open if local_address(descriptor) in addresses]:
             self.record_closed(descriptor)
             shut_down(descriptor)
 
-    def end_backing_off(self, curves: Container[bytes]) -> None:
+    def close_stalled(self, curves: Container[bytes]) -> None:
         """Close the connections of these keys that are in TCP retransmission backoff."""
         for descriptor in [each for each, connection in self._open.items() if connection.curve in curves]:
             if is_backing_off(descriptor):

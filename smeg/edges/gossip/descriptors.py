@@ -90,7 +90,7 @@ def is_backing_off(descriptor: int) -> bool:
     return bool(retransmits and rto * _MICROSECOND >= _LONG_RTO_SECONDS)
 
 
-def own_address(descriptor: int) -> str:
+def local_address(descriptor: int) -> str:
     """The local address, with IPv4-mapped addresses as IPv4. Empty if the connection is closed."""
     try:
         with _wrap_descriptor(descriptor) as connection:

@@ -21,7 +21,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints, proven_endpoints, read_local_network
-from smeg.edges.gossip.zmq_sockets import HANDSHAKE, monitor_events, open_monitor
+from smeg.edges.gossip.zmq_sockets import HANDSHAKE_RTTS, monitor_events, open_monitor
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError
@@ -32,7 +32,7 @@ from smeg.schedule import Schedule
 MIN_TIMEOUT = 2.0
 """Lower bound of an attempt's timeout in seconds. The timeout grows with the RTT, up to `MAX_TIMEOUT`."""
 MAX_TIMEOUT = 25.0
-ROUND_TRIPS = HANDSHAKE + 1
+ROUND_TRIPS = HANDSHAKE_RTTS + 1
 """The TCP handshake, plus the ZeroMQ greeting and the CURVE handshake."""
 PROBE_EVERY = 0.4
 """Seconds between two packets to one endpoint."""

@@ -16,7 +16,7 @@ import zmq
 
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import Secret
-from smeg.edges.gossip.descriptors import is_backing_off, own_address, round_trip, set_user_timeout
+from smeg.edges.gossip.descriptors import is_backing_off, local_address, round_trip, set_user_timeout
 from smeg.edges.gossip.events import ClosedIdle, Connected, ConnectFailed, Disconnected, Event, Reason, TcpConnected
 from smeg.edges.gossip.frames import HELLO_FRAMES
 from smeg.edges.gossip.targets import Attempt, Target, canonical_endpoint
@@ -129,7 +129,7 @@ class Dialler:
         """Redial the connections from local addresses that this host has lost."""
         for target in self._targets.values():
             attempt = target.attempt
-            if attempt is None or attempt.descriptor is None or own_address(attempt.descriptor) not in addresses:
+            if attempt is None or attempt.descriptor is None or local_address(attempt.descriptor) not in addresses:
                 continue
             if attempt.answered_at is None:
                 self._fail(target, attempt, Reason.CLOSED, now)
@@ -144,9 +144,9 @@ class Dialler:
             if target.attempt is None or target.attempt.descriptor is None:
                 self._disconnect(target)
                 target.failures = target.position = 0
-                target.retry_at = now + self._jittered(self._limits.retry_first)
+                target.retry_at = now + self._jittered(self._limits.min_backoff)
 
-    def redial_backing_off(self, curves: Iterable[bytes], now: float) -> None:
+    def redial_stalled(self, curves: Iterable[bytes], now: float) -> None:
         """Replace the connections to these keys that are in TCP retransmission backoff."""
         for target in filter(None, map(self._targets.get, curves)):
             attempt = target.attempt
@@ -191,7 +191,7 @@ class Dialler:
                 target.endpoints = distinct
                 # The end of a regular attempt advances `position`, so -1 makes the first endpoint the next.
                 target.position = -1 if target.attempt and not target.attempt.is_redial else 0
-                target.retry_at = min(target.retry_at, now + self._jittered(self._limits.retry_first))
+                target.retry_at = min(target.retry_at, now + self._jittered(self._limits.min_backoff))
         elif distinct and len(self._targets) >= self._limits.max_outbound:
             self._events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
         elif distinct:
@@ -322,7 +322,7 @@ class Dialler:
         if (occupant := self._by_address.get(attempt.address)) and occupant.attempt:
             # `disconnect` identifies a connection by its address, and would end the other key's connection, too.
             if occupant.attempt.answered_at is None and now < occupant.attempt.started_at + _CONFLICT_WAIT:
-                target.retry_at = now + self._jittered(self._limits.retry_first)
+                target.retry_at = now + self._jittered(self._limits.min_backoff)
             else:
                 self._fail(target, attempt, Reason.ENDPOINT_IN_USE, now)
             return
@@ -348,14 +348,14 @@ class Dialler:
         self._events.append(event)
         self._disconnect(target)
         if attempt.is_redial:
-            target.retry_at = max(target.retry_at, now + self._jittered(self._limits.retry_first))
+            target.retry_at = max(target.retry_at, now + self._jittered(self._limits.min_backoff))
             return
         target.position += 1
         target.failures += 1
         rounds, failures_in_round = divmod(target.failures, len(target.endpoints))
-        wait = self._limits.retry_first
+        wait = self._limits.min_backoff
         if failures_in_round == 0:
-            max_wait = self._limits.retry_max_if_accepted if target.was_accepted else self._limits.retry_max
+            max_wait = self._limits.max_backoff_if_accepted if target.was_accepted else self._limits.max_backoff
             wait = min(max_wait, wait * 2.0 ** min(rounds, 32))
             target.was_accepted = False
         target.retry_at = now + self._jittered(wait)

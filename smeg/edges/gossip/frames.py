@@ -28,9 +28,9 @@ HELLO_ANSWER = b"!"
 JOIN = b"J"
 DIAL_BACK = b"D"
 """Requests for a reachability test. The transport attaches their source address."""
-FROM_NON_MEMBER = frozenset({JOIN})
+NON_MEMBER_CHANNELS = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
-FROM_UNKNOWN_SERVER = frozenset({b"W", b"M", b"C"})
+UNKNOWN_SERVER_CHANNELS = frozenset({b"W", b"M", b"C"})
 """The channels on which a dialled server may send before it is known as a member: the replies to a join request, and
 the duplicate-identity checks for a paused daemon. See `Channel` for the letters."""
 

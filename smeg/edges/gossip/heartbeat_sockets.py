@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.heartbeat_format import MAX_DATAGRAM_BYTES
-from smeg.edges.gossip.listener import ANY
+from smeg.edges.gossip.listener import ALL_ADDRESSES
 from smeg.edges.system.sockets import IP_PKTINFO, set_receive_buffer, set_send_buffer, underlay_socket
 
 DATAGRAMS_PER_SECOND = 4096
@@ -87,7 +87,7 @@ class HeartbeatSockets:
                 self._listening.close()
             self._bound_to = address_and_port
             address, port = address_and_port
-            self._listening = _try_bind("" if address == ANY else address, port)
+            self._listening = _try_bind("" if address == ALL_ADDRESSES else address, port)
             if self._listening is not None:
                 self._epoll.register(self._listening, select.EPOLLIN)
         return self._listening is not None

@@ -32,11 +32,11 @@ from smeg.problems.interfaces import PORT_IN_USE
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.schedule import Schedule
 
-ANY = "*"
+ALL_ADDRESSES = "*"
 MSS = 1220
 """The TCP maximum segment size that fits IPv6's minimum MTU. It avoids path MTU black holes, where a connection would
 stall until each side considers the other dead."""
-SILENT_FLOOD_SHOWN_FOR = 60.0
+PROBLEM_HOLD_SECONDS = 60.0
 """Seconds for which `IDLE_CONNECTIONS` and `CONNECTIONS_FULL` are reported after the last eviction."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
@@ -81,7 +81,7 @@ class Listener:
 
     def _bind(self, address: str, port: int) -> str:
         """Bind the socket. Returns libzmq's name of the endpoint, by which it can be unbound and bound again."""
-        hosts = ["::", "0.0.0.0"] if address == ANY else [_canonical_address(address)]
+        hosts = ["::", "0.0.0.0"] if address == ALL_ADDRESSES else [_canonical_address(address)]
         for host in hosts:
             self.socket.setsockopt(zmq.IPV6, int(":" in host))
             try:
@@ -165,7 +165,7 @@ class Listener:
                 self._resume()
 
     def _update_flood_problem(self, schedule: Schedule) -> None:
-        ends_at = self.connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
+        ends_at = self.connections.flooded_at + PROBLEM_HOLD_SECONDS
         if self._flood_problem is None and schedule.now < ends_at:
             source = self.connections.flooded_by
             message = f"{source} holds many idle connections to port {self.port}"
@@ -174,7 +174,7 @@ class Listener:
             self._flood_problem = None
 
     def _update_full_problem(self, schedule: Schedule) -> None:
-        ends_at, max_inbound = self.connections.full_at + SILENT_FLOOD_SHOWN_FOR, self._limits.max_inbound
+        ends_at, max_inbound = self.connections.full_at + PROBLEM_HOLD_SECONDS, self._limits.max_inbound
         if self._full_problem is None and schedule.now < ends_at:
             message = (
                 f"nodes are refused at port {self.port}, because the limit of {max_inbound} connections is reached"

@@ -10,7 +10,7 @@ from collections.abc import Container
 import zmq
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.edges.gossip.frames import FROM_NON_MEMBER, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
+from smeg.edges.gossip.frames import HELLO, HELLO_ANSWER, NON_MEMBER_CHANNELS, UNKNOWN_SERVER_CHANNELS
 from smeg.edges.gossip.rate_limiter import MemberRateLimiter
 from smeg.edges.gossip.zap import AccessPolicy
 from smeg.edges.gossip.zmq_sockets import Limits
@@ -20,7 +20,7 @@ from smeg.rate_limits import TokenBucket, TokenBuckets
 _GENERATED_ID_BYTES = 5
 
 
-def proved_key(head: zmq.Frame) -> bytes:
+def authenticated_key(head: zmq.Frame) -> bytes:
     """The key that ZAP authenticated for a message's connection. Raises `RemoteError` if there is none.
 
     A ZeroMQ client may choose its own routing id. Such connections are rejected: only ids that libzmq generated, which
@@ -67,10 +67,10 @@ class MessageFilter:
         if channel == HELLO_ANSWER:
             raise RemoteError("bad-channel", "only the node that was dialled answers a hello")
         # A node replies to a join or rejoin request over its own outbound connection, if it has one.
-        if curve in self._policy.members or (channel in FROM_UNKNOWN_SERVER and curve in self._dialled):
+        if curve in self._policy.members or (channel in UNKNOWN_SERVER_CHANNELS and curve in self._dialled):
             self._charge_member(curve, channel, size, now)
             return
-        if channel not in FROM_NON_MEMBER and channel != HELLO:
+        if channel not in NON_MEMBER_CHANNELS and channel != HELLO:
             raise RemoteError("guest-channel", "a stranger may only ask to join")
         if not self._non_members.take(curve, now, 1 + size // self._bytes_per_token):
             raise RemoteError("guest-rate", "strangers send too many requests")
@@ -80,7 +80,7 @@ class MessageFilter:
         hellos and join requests."""
         if channel == HELLO:
             raise RemoteError("bad-channel", "only the node that dials says hello")
-        if channel != HELLO_ANSWER and curve not in self._policy.members and channel not in FROM_UNKNOWN_SERVER:
+        if channel != HELLO_ANSWER and curve not in self._policy.members and channel not in UNKNOWN_SERVER_CHANNELS:
             raise RemoteError("server-channel", "a node that is not a member may only answer a request to join")
         self._charge_member(curve, channel, size, now)
 

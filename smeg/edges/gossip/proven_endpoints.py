@@ -18,7 +18,7 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.system.sockets import parse_address
-from smeg.edges.underlay.addresses import leads_into_mesh, reachable
+from smeg.edges.underlay.addresses import has_route, leads_into_mesh
 from smeg.public_addresses import is_public
 
 
@@ -31,7 +31,7 @@ class LocalNetwork(Struct, frozen=True):
 
 
 def read_local_network() -> LocalNetwork:
-    return LocalNetwork(read_local_networks(), reachable, leads_into_mesh)
+    return LocalNetwork(read_local_networks(), has_route, leads_into_mesh)
 
 
 class ProvenEndpoints(Struct, frozen=True):

@@ -43,7 +43,7 @@ class SocketPoller:
         """Readable after a new edge on any socket. Check `pending` before waiting for it."""
         return self._epoll.fileno()
 
-    def touched(self, *sockets: zmq.Socket[bytes]) -> None:
+    def recheck(self, *sockets: zmq.Socket[bytes]) -> None:
         """Mark sockets for checking, because an operation on them may have consumed an edge."""
         self._to_check.update(sockets)
 

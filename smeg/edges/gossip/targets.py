@@ -12,7 +12,7 @@ from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.model.timeouts import handshake_factor
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
-RETRIED_WITHIN = 0.02
+RETRY_REPORT_TIMEOUT = 0.02
 """Seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
 
 
@@ -47,11 +47,11 @@ class Attempt(Struct):
         if self.answered_at is not None:
             return self.used_at + limits.idle
         if self.failed_at is not None:
-            return self.failed_at + RETRIED_WITHIN
+            return self.failed_at + RETRY_REPORT_TIMEOUT
         if self.descriptor is None:
             return self.started_at + self.connect_timeout
         seconds = self.timeout_factor * limits.handshake_timeout(self.rtt, self.handshake_done)
-        return self.connected_at + min(seconds, limits.longest_handshake)
+        return self.connected_at + min(seconds, limits.max_handshake)
 
     def timeout_reason(self) -> Reason:
         """The reason to report if the attempt times out."""

@@ -33,7 +33,7 @@ from smeg.edges.gossip.frames import (
 )
 from smeg.edges.gossip.key_queries import seal_answer
 from smeg.edges.gossip.listener import Listener
-from smeg.edges.gossip.message_filter import MessageFilter, peer_address, proved_key
+from smeg.edges.gossip.message_filter import MessageFilter, authenticated_key, peer_address
 from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
@@ -162,24 +162,24 @@ class Transport:
         self._dialler.addresses_lost(addresses, now)
         self._listener.connections.addresses_lost(addresses)
         self._read_listener_monitor(now)
-        self._poller.touched(self._listener.monitor, self._dialler.monitor)
+        self._poller.recheck(self._listener.monitor, self._dialler.monitor)
         self._mark_routers_for_check()
 
     def reset_backoff(self, now: float) -> None:
         """Promptly redial every key that has no connection."""
         self._dialler.reset_backoff(now)
-        self._poller.touched(self._dialler.monitor)
+        self._poller.recheck(self._dialler.monitor)
         self._mark_routers_for_check()
 
-    def end_backing_off(self, curves: Collection[bytes], now: float) -> None:
+    def close_stalled(self, curves: Collection[bytes], now: float) -> None:
         """Close the connections with these keys that are in TCP retransmission backoff, and redial the outbound ones.
         They would otherwise stay silent for seconds after the link recovers."""
         if not curves:
             return
-        self._dialler.redial_backing_off(curves, now)
-        self._listener.connections.end_backing_off(curves)
+        self._dialler.redial_stalled(curves, now)
+        self._listener.connections.close_stalled(curves)
         self._read_listener_monitor(now)
-        self._poller.touched(self._listener.monitor, self._dialler.monitor)
+        self._poller.recheck(self._listener.monitor, self._dialler.monitor)
         self._mark_routers_for_check()
 
     def listen(self, address: str, port: int) -> None:
@@ -191,7 +191,7 @@ class Transport:
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Apply these TCP keepalive times to outbound connections."""
         self._dialler.set_keepalive(limits, now)
-        self._poller.touched(self._dialler.monitor)
+        self._poller.recheck(self._dialler.monitor)
         self._mark_routers_for_check()
 
     def reaches(self, curve: bytes) -> bool:
@@ -217,7 +217,7 @@ class Transport:
         self._mark_routers_for_check()
         return sent
 
-    def send_to_holders(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
+    def send_on_all_connections(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
         """Like `send`, but over every connection with this key. Cloned daemons may share a key."""
         inbound = self._listener.connections.routing_ids(curve)
         self._sender.send_over_each(curve, inbound, mesh, channel, payload, self._now)
@@ -259,7 +259,7 @@ class Transport:
         self._listener.act(schedule)
         self._dialler.act(schedule)
         if schedule.acted:
-            self._poller.touched(self._dialler.monitor)
+            self._poller.recheck(self._dialler.monitor)
             self._mark_routers_for_check()
         return self._take_events()
 
@@ -286,7 +286,7 @@ class Transport:
         self._context.destroy(linger=0)
 
     def _mark_routers_for_check(self) -> None:
-        self._poller.touched(self._listener.socket, self._dialler.socket)
+        self._poller.recheck(self._listener.socket, self._dialler.socket)
 
     def _take_events(self) -> tuple[Event, ...]:
         events = tuple(self._events)
@@ -315,14 +315,14 @@ class Transport:
             descriptor = self._inbound_descriptor(head, now)
             connections.record_delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
             try:
-                curve = proved_key(head)
+                curve = authenticated_key(head)
                 is_first_message = connections.record_sender(descriptor, curve, head.bytes, self._policy.members)
                 if is_first_message:
                     self._events.append(InboundOpened(curve, round_trip(descriptor)))
                     # The link works again, so do not leave messages on an outbound connection that is stale.
-                    self._dialler.redial_backing_off((curve,), now)
+                    self._dialler.redial_stalled((curve,), now)
                     self._dialler.connected_from(curve, peer_address(head), now)
-                    self._poller.touched(self._dialler.monitor, self._dialler.socket)
+                    self._poller.recheck(self._dialler.monitor, self._dialler.socket)
                 frames = parse(parts)
                 self._filter.check_inbound(curve, frames.channel, len(frames.payload), now)
             except RemoteError as error:
@@ -342,7 +342,7 @@ class Transport:
             return descriptor
         # The connection may be newer than the last event that was read from the monitor.
         self._read_listener_monitor(now)
-        self._poller.touched(self._listener.monitor)
+        self._poller.recheck(self._listener.monitor)
         return descriptor if connections.is_from(descriptor, address) else -1
 
     def _read_dialler(self, now: float, messages: list[Inbound]) -> None:

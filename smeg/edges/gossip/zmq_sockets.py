@@ -24,7 +24,7 @@ _READABLE = int(zmq.POLLIN)
 NO_WAIT = int(zmq.NOBLOCK)
 UNMEASURED_TIMEOUT = 15.0
 """The TCP user timeout, in seconds, while the RTT is unknown."""
-HANDSHAKE = 4
+HANDSHAKE_RTTS = 4
 """Round trips of the handshake after the TCP connect: two for the ZMTP greeting, two for CURVE."""
 _ZERO_COPY_RECV = 10
 """ZMQ_ZERO_COPY_RECV, which pyzmq does not define."""
@@ -77,7 +77,7 @@ class Limits(Struct, frozen=True):
     """Bytes that may arrive on one connection beyond those that were delivered and those that fit into its queue."""
     handshake: float = 3.0
     """The minimum timeout of an outbound handshake (`handshake_timeout`)."""
-    longest_handshake: float = 30.0
+    max_handshake: float = 30.0
     """The upper bound of all handshake timeouts, whatever the RTT."""
     keepalive: float = 120.0
     """Idle time before a TCP keepalive probe. The server side waits `INBOUND_KEEPALIVE_FACTOR` times as long, because
@@ -88,9 +88,9 @@ class Limits(Struct, frozen=True):
     """The TCP connect timeout. It doubles once all endpoints have failed, and grows with the RTT."""
     answer: float = 5.0
     """The minimum timeout for the reply to a hello (`handshake_timeout`)."""
-    retry_first: float = 0.1
-    retry_max: float = 30.0
-    retry_max_if_accepted: float = 5.0
+    min_backoff: float = 0.1
+    max_backoff: float = 30.0
+    max_backoff_if_accepted: float = 5.0
     """The maximum backoff while the host accepts TCP connections, because it may admit this node soon."""
     stable: float = 10.0
     """A connection that lasts this long resets the backoff."""
@@ -102,11 +102,11 @@ class Limits(Struct, frozen=True):
     def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
         """Seconds from an outbound TCP connect to the end of the handshake or, after that, to the hello's reply."""
         minimum = self.answer if handshake_done else self.handshake
-        return max(minimum, min(self.longest_handshake, rtt.time_for(HANDSHAKE + handshake_done)))
+        return max(minimum, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS + handshake_done)))
 
     def first_message_timeout(self, rtt: RoundTrip) -> float:
         """Seconds from accepting a connection to its first message."""
-        return max(self.silent, min(self.longest_handshake, rtt.time_for(HANDSHAKE)))
+        return max(self.silent, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
 
     def within(self, files: int) -> Limits:
         """These limits, lowered to fit an open-file limit of `files`. A quarter of the descriptors stays free, because
@@ -145,7 +145,7 @@ def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
         (zmq.MAXMSGSIZE, MAX_FRAME),
         (zmq.SNDHWM, limits.send_queue),
         (zmq.RCVHWM, limits.receive_queue),
-        (zmq.HANDSHAKE_IVL, milliseconds(limits.longest_handshake)),
+        (zmq.HANDSHAKE_IVL, milliseconds(limits.max_handshake)),
         (zmq.BACKLOG, _BACKLOG),
         # The code point is in the upper six bits.
         (zmq.TOS, GOSSIP_DSCP << 2),

@@ -70,7 +70,7 @@ def restore_routing(config: Config) -> None:
         # Without `src_valid_mark`, a strict `rp_filter` would drop the traffic that the routing rules exempt.
         mark_sysctls = {name: value for name, value in plan.sysctls.items() if "valid_mark" in name}
         sysctl_problem = sysctls.ensure(mark_sysctls, permanent=())
-        routing_problems = HostRouting(ip).add_exit(plan)
+        routing_problems = HostRouting(ip).add_kill_switch(plan)
         if first_problem := next(iter(routing_problems), sysctl_problem):
             raise LocalError(first_problem.code, first_problem.message, first_problem.hint)
 

@@ -67,7 +67,7 @@ class HostReconciler:
         """Run the four steps, for the mesh `interfaces` that this daemon has or had. If the main table cannot be
         loaded, steps 3 and 4 use the fallback plan. Foreign firewalls are changed only if `opens_firewalls`."""
         sysctl_problem = self._sysctls.restore(plan.sysctls)
-        error = self.tables.ensure_packet_path(plan.packet_path, interfaces)
+        error = self.tables.ensure_main_table(plan.packet_path, interfaces)
         boot_problem = self._save_for_boot(plan.at_boot)
         if error:
             plan = build_fallback_plan()
@@ -116,12 +116,12 @@ def remove_kill_switch(folder: Path) -> None:
     else:
         # No mesh interface is left to protect, so remove the whole main table. Access rules have their own tables.
         with closing(tables.Tables()) as own_tables:
-            error = own_tables.ensure_packet_path(None, ())
+            error = own_tables.ensure_main_table(None, ())
     if error and tables.has_kill_switch():
         raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
     remove_file(folder / BOOT_FILE)
     with closing(RouteSocket()) as ip:
-        HostRouting(ip).remove_exit()
+        HostRouting(ip).remove_exit_routing()
     if mesh_interfaces():
         return
     if problem := SysctlManager(folder, lambda *_: None).restore(()):

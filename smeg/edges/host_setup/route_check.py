@@ -30,7 +30,7 @@ class RouteChanges:
         self._overlaps = OverlapFilter(())
         self._paused_until: float | None = None
 
-    def follow(self, networks: Collection[Network]) -> None:
+    def set_networks(self, networks: Collection[Network]) -> None:
         self._overlaps = OverlapFilter(networks)
 
     def descriptors(self, schedule: Schedule) -> tuple[int, ...]:

@@ -61,7 +61,7 @@ class HostRouting:
                 self._ip.remove_link(indexes[SINK_INTERFACE])
         return tuple(self._problems)
 
-    def add_exit(self, plan: HostPlan) -> tuple[Problem, ...]:
+    def add_kill_switch(self, plan: HostPlan) -> tuple[Problem, ...]:
         """Only add the kill switch's missing routes and rules, from a `plan` without meshes. Returns the problems."""
         self._problems = []
         with self._collect_errors():
@@ -73,7 +73,7 @@ class HostRouting:
             self._add_missing(replace(plan, rules=rules), indexes, routes, self._own_rules())
         return tuple(self._problems)
 
-    def remove_exit(self) -> None:
+    def remove_exit_routing(self) -> None:
         """Remove only the routes and rules for using an exit node. Raises `LocalError`."""
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
             if rule.priority in EXIT_RULES or (rule.priority in _EXIT_PRIORITIES_OF_RELEASE_1_2 and not rule.unmarked):

@@ -19,7 +19,7 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
-from smeg.edges.system.daemon_user import MEMORY_FOLDER, is_daemon_user
+from smeg.edges.system.daemon_user import TMPFS_FOLDER, is_daemon_user
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
@@ -51,7 +51,7 @@ class SysctlManager:
 
     def __init__(self, folder: Path, changed: ChangeCallback) -> None:
         self._file = folder / FILE
-        tmpfs_folder = MEMORY_FOLDER if is_daemon_user(os.geteuid()) else "/run"
+        tmpfs_folder = TMPFS_FOLDER if is_daemon_user(os.geteuid()) else "/run"
         self._tmpfs_file = Path(tmpfs_folder, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
         self._on_change = changed
         self._originals, self._has_borrowed = self._load()

@@ -50,7 +50,7 @@ class Tables:
                 self._can_rewrite = result.worked
         return bool(self._can_rewrite)
 
-    def ensure_packet_path(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
+    def ensure_main_table(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
         """Load or remove the main table. The same transaction removes the tables of releases 0.1 to 1.2."""
         is_first = self._migrated is None
         unmigrated = set(interfaces) - (self._migrated or set())

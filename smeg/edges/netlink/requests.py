@@ -66,7 +66,7 @@ class Netlink:
     def close(self) -> None:
         self._socket.close()
 
-    def filter_dumps(self) -> None:
+    def enable_dump_filters(self) -> None:
         """Have the kernel filter dumps by the request's fields (strict checking). A no-op before Linux 4.20."""
         try:
             self._socket.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
@@ -90,7 +90,7 @@ class Netlink:
     def dump_head(cls, protocol: int, kind: int, body: bytes, limit: int) -> list[memoryview]:
         """The first `limit` messages of a dump, on a new socket: only closing aborts a dump. Raises `OSError`."""
         with closing(cls(protocol)) as kernel:
-            kernel.filter_dumps()
+            kernel.enable_dump_filters()
             kernel._send(kind, DUMP, body)
             return kernel._read_response(limit)[0]
 

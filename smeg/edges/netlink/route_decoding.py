@@ -20,11 +20,11 @@ from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ListedRoute,
 
 FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 RTM_GETROUTE = 26
-ROUTE = struct.Struct("=BBBxxBxBI")
+RTMSG = struct.Struct("=BBBxxBxBI")
 """The family, the prefix lengths of destination and source, the protocol, the type, and the flags."""
 RTA_DST, RTA_SRC, RTA_IIF, RTA_OIF, RTA_GATEWAY, RTA_PRIORITY, RTA_PREFSRC, RTA_MULTIPATH = 1, 2, 3, 4, 5, 6, 7, 9
 RTA_TABLE, RTA_MARK, RTA_IP_PROTO, RTA_DPORT, RTA_NH_ID = 15, 16, 27, 29, 30
-KINDS: dict[int, Literal["unicast", "local", "throw"] | Refusal] = {
+ROUTE_KINDS: dict[int, Literal["unicast", "local", "throw"] | Refusal] = {
     1: "unicast", 2: "local", 4: "local", 6: "blackhole", 7: "unreachable", 8: "prohibit", 9: "throw",
 }  # fmt: skip
 _RTNEXTHOP = struct.Struct("=Hxxi")
@@ -48,7 +48,7 @@ class OverlapFilter:
         }
 
     def __call__(self, message: memoryview) -> bool:
-        family, length, *_ = ROUTE.unpack_from(message, HEADER_BYTES)
+        family, length, *_ = RTMSG.unpack_from(message, HEADER_BYTES)
         ranges = self._ranges.get(family)
         if not ranges:
             return False
@@ -59,23 +59,23 @@ class OverlapFilter:
 
 
 def is_own_route(message: memoryview) -> bool:
-    *_, protocol, _, _ = ROUTE.unpack_from(message, HEADER_BYTES)
+    *_, protocol, _, _ = RTMSG.unpack_from(message, HEADER_BYTES)
     return bool(protocol == PROTOCOL)
 
 
-def fields_of(message: memoryview) -> Attributes:
+def route_attributes(message: memoryview) -> Attributes:
     return dict(_attributes(message))
 
 
 def _attributes(message: memoryview) -> Iterator[tuple[int, memoryview]]:
-    return attributes(message[HEADER_BYTES + ROUTE.size :])
+    return attributes(message[HEADER_BYTES + RTMSG.size :])
 
 
 def address_in(fields: Attributes, kind: int) -> Address | None:
     return ip_address(bytes(fields[kind])) if kind in fields else None
 
 
-def interface_at(index: int) -> str:
+def interface_name(index: int) -> str:
     """Empty if there is no such interface."""
     try:
         return socket.if_indextoname(index)
@@ -85,15 +85,17 @@ def interface_at(index: int) -> str:
 
 def decode_route(message: memoryview) -> Iterator[ListedRoute]:
     """Yield one route per next hop, and none for broadcast and multicast routes. Raises `OSError`."""
-    family, length, _, protocol, kind, _ = ROUTE.unpack_from(message, HEADER_BYTES)
-    if kind not in KINDS:
+    family, length, _, protocol, kind, _ = RTMSG.unpack_from(message, HEADER_BYTES)
+    if kind not in ROUTE_KINDS:
         return
-    fields = fields_of(message)
+    fields = route_attributes(message)
     first_address = int.from_bytes(fields.get(RTA_DST, b""))
     prefix = IPv4Network((first_address, length)) if family == socket.AF_INET else IPv6Network((first_address, length))
     table, metric = number_in(fields, RTA_TABLE), number_in(fields, RTA_PRIORITY)
     for index, gateway in _next_hops(fields):
-        yield ListedRoute(prefix, interface_at(index), table, KINDS[kind], gateway, metric, protocol == PROTOCOL)
+        yield ListedRoute(
+            prefix, interface_name(index), table, ROUTE_KINDS[kind], gateway, metric, protocol == PROTOCOL
+        )
 
 
 def _next_hops(fields: Attributes) -> Iterator[_Hop]:

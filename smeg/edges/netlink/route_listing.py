@@ -12,16 +12,16 @@ from collections.abc import Collection, Iterator
 from itertools import chain
 
 from smeg.edges.netlink.requests import Netlink
-from smeg.edges.netlink.route_decoding import FAMILIES, ROUTE, RTM_GETROUTE, OverlapFilter, decode_route
+from smeg.edges.netlink.route_decoding import FAMILIES, RTM_GETROUTE, RTMSG, OverlapFilter, decode_route
 from smeg.edges.netlink.route_lookup import matching_routes
 from smeg.model.host_setup.kernel_routing import PROTOCOL, ListedRoute, Network, Packet
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import INTERFACE_FAILED
 
-MAX_LISTED = 4096
+MAX_DUMPED_ROUTES = 4096
 """A table with this many routes counts as large."""
 MAX_LOOKUPS = 2048
-MAX_LOOKUPS_OF_NETWORK = 256
+MAX_LOOKUPS_PER_NETWORK = 256
 _NON_DAEMON_PROTOCOLS = (2, 3, 4, 9, 16, PROTOCOL)
 """kernel, boot, static, ra and dhcp in `ip route`, and smegmesh."""
 
@@ -39,20 +39,20 @@ def routes_to(networks: Collection[Network]) -> list[ListedRoute]:
 def _route_messages(family: int, networks: Collection[Network]) -> Iterator[memoryview]:
     dumped = _dump(family)
     yield from dumped
-    if len(dumped) == MAX_LISTED:
+    if len(dumped) == MAX_DUMPED_ROUTES:
         for protocol in _NON_DAEMON_PROTOCOLS:
             yield from _dump(family, protocol)
         yield from matching_routes(_sample_packets([each for each in networks if each.version == family]))
 
 
 def _dump(family: int, protocol: int = 0) -> list[memoryview]:
-    query = ROUTE.pack(FAMILIES[family], 0, 0, protocol, 0, 0)
-    return Netlink.dump_head(socket.NETLINK_ROUTE, RTM_GETROUTE, query, MAX_LISTED)
+    query = RTMSG.pack(FAMILIES[family], 0, 0, protocol, 0, 0)
+    return Netlink.dump_head(socket.NETLINK_ROUTE, RTM_GETROUTE, query, MAX_DUMPED_ROUTES)
 
 
 def _sample_packets(networks: Collection[Network]) -> Iterator[Packet]:
     """Packets to evenly spaced addresses. Their fwmark makes them bypass the meshes' routes."""
-    count = min(MAX_LOOKUPS_OF_NETWORK, max(1, MAX_LOOKUPS // len(networks)))
+    count = min(MAX_LOOKUPS_PER_NETWORK, max(1, MAX_LOOKUPS // len(networks)))
     for network in networks:
         size = network.num_addresses
         for offset in range(min(1, size - 1), size, -(-size // count)):

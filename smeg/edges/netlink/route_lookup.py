@@ -16,8 +16,7 @@ from msgspec import Struct
 from smeg.edges.netlink.requests import GET, HEADER_BYTES, U32, Netlink, attribute, number_in
 from smeg.edges.netlink.route_decoding import (
     FAMILIES,
-    KINDS,
-    ROUTE,
+    ROUTE_KINDS,
     RTA_DPORT,
     RTA_DST,
     RTA_GATEWAY,
@@ -29,9 +28,10 @@ from smeg.edges.netlink.route_decoding import (
     RTA_SRC,
     RTA_TABLE,
     RTM_GETROUTE,
+    RTMSG,
     address_in,
-    fields_of,
-    interface_at,
+    interface_name,
+    route_attributes,
 )
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.host_setup.kernel_routing import UDP, Packet, Refusal, RouteLookup
@@ -69,11 +69,11 @@ def look_up(packet: Packet) -> RouteLookup:
         response = _get_route(kernel, packet, _RTM_F_LOOKUP_TABLE)
     if isinstance(response, str):
         return RouteLookup(response)
-    *_, kind, _ = ROUTE.unpack_from(response, HEADER_BYTES)
-    fields = fields_of(response)
+    *_, kind, _ = RTMSG.unpack_from(response, HEADER_BYTES)
+    fields = route_attributes(response)
     return RouteLookup(
-        "local" if KINDS.get(kind) == "local" else "unicast",
-        interface_at(number_in(fields, RTA_OIF)),
+        "local" if ROUTE_KINDS.get(kind) == "local" else "unicast",
+        interface_name(number_in(fields, RTA_OIF)),
         number_in(fields, RTA_TABLE),
         address_in(fields, RTA_GATEWAY),
         address_in(fields, RTA_PREFSRC),
@@ -89,7 +89,7 @@ def matching_routes(packets: Iterable[Packet]) -> Iterator[memoryview]:
 
 def _get_route(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
     destination, source = packet.destination, packet.source
-    body = ROUTE.pack(
+    body = RTMSG.pack(
         FAMILIES[destination.version], destination.max_prefixlen, source.max_prefixlen if source else 0, 0, 0, flags
     )
     body += attribute(RTA_DST, destination.packed) + attribute(RTA_MARK, U32.pack(packet.mark))

@@ -21,7 +21,7 @@ _UNKNOWN_LICENCE = "see its text"
 
 
 @dataclass(frozen=True)
-class Part:
+class Component:
     name: str
     version: str
     origin: str
@@ -29,7 +29,7 @@ class Part:
     texts: list[Path]
 
 
-def of_conda_packages(environment: Path, bundled: set[str]) -> Iterator[Part]:
+def conda_components(environment: Path, bundled: set[str]) -> Iterator[Component]:
     """The packages from which the bundled files come."""
     records = [json.loads(file.read_text()) for file in sorted(environment.glob("conda-meta/*.json"))]
     folders = {record["name"]: Path(record["extracted_package_dir"]) for record in records}
@@ -39,10 +39,10 @@ def of_conda_packages(environment: Path, bundled: set[str]) -> Iterator[Part]:
             if record["license"].startswith("GPL-3.0"):
                 # GCC's libraries come only with their exception to the GPL. readline has the text of the GPL itself.
                 texts.append(folders["readline"] / "info/licenses/COPYING")
-            yield Part(record["name"], record["version"], "conda-forge", record["license"], texts)
+            yield Component(record["name"], record["version"], "conda-forge", record["license"], texts)
 
 
-def of_python_packages(folder: Path) -> Iterator[Part]:
+def python_components(folder: Path) -> Iterator[Component]:
     for record in sorted(site_packages(folder).glob("*.dist-info")):
         package = metadata.Distribution.at(record)
         names = [name for key in ("License-Expression", "License") for name in package.metadata.get_all(key, [])]
@@ -51,19 +51,19 @@ def of_python_packages(folder: Path) -> Iterator[Part]:
         licence = next((name for name in names if "\n" not in name), _UNKNOWN_LICENCE)
         files = sorted(file for file in record.rglob("*") if file.is_file())
         texts = [file for file in files if _LICENCE_FILE.search(str(file.relative_to(record)))]
-        yield Part(package.name, package.version, "PyPI", licence, texts)
+        yield Component(package.name, package.version, "PyPI", licence, texts)
 
 
-def of_go_program(tools: Tools, program: str) -> Iterator[Part]:
+def go_components(tools: Tools, program: str) -> Iterator[Component]:
     """The modules of a program, and Go's own library, which is a part of every program."""
-    yield from of_conda_packages(tools.folder, {"bin/go"})
+    yield from conda_components(tools.folder, {"bin/go"})
     listed = tools.go("list", "-deps", "-f", "{{with .Module}}{{.Path}} {{.Version}} {{.Dir}}{{end}}", program)
     for line in sorted(set(listed.splitlines())):
         name, version, folder = line.split(" ", 2)
-        yield Part(name, version, "Go module", _UNKNOWN_LICENCE, sorted(Path(folder).glob("LICENSE*")))
+        yield Component(name, version, "Go module", _UNKNOWN_LICENCE, sorted(Path(folder).glob("LICENSE*")))
 
 
-def write(folder: Path, parts: Iterable[Part]) -> None:
+def write(folder: Path, parts: Iterable[Component]) -> None:
     """Write the texts and an index into `folder/licences`. Raises `ClickException` if a text is missing."""
     target = folder / "licences"
     target.mkdir()

@@ -30,7 +30,7 @@ def runtime(tools: Tools, arch: Architecture) -> Path:
     return tools.cached(f"runtime-{arch.name}", inputs, partial(_build, tools, arch))
 
 
-def wheels_for(arch: Architecture) -> list[str]:
+def wheel_options(arch: Architecture) -> list[str]:
     """The options with which uv takes only wheels that run with glibc 2.28."""
     return ["--only-binary=:all:", f"--python-platform={arch.name}-manylinux_2_28"]
 
@@ -45,15 +45,15 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
         (folder / "bin").mkdir()
         python = folder / "bin/python3"
         shutil.copy(conda / "bin/python3", python)
-        tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheels_for(arch))
+        tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheel_options(arch))
         libraries = _copy_libraries(tools, conda, folder)
         tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_STDLIB}/lib-dynload/*.so"))
         wireguard = folder / "bin/wireguard-go"
         tools.go("build", "-trimpath", "-ldflags=-s -w", "-o", wireguard, WIREGUARD, arch=arch)
         parts = [
-            *licences.of_conda_packages(conda, {str(file.relative_to(folder)) for file in (python, *libraries)}),
-            *licences.of_python_packages(folder),
-            *licences.of_go_program(tools, WIREGUARD),
+            *licences.conda_components(conda, {str(file.relative_to(folder)) for file in (python, *libraries)}),
+            *licences.python_components(folder),
+            *licences.go_components(tools, WIREGUARD),
         ]
         licences.write(folder, parts)
     compile_modules(tools.python, folder, folder / _STDLIB)

@@ -46,7 +46,7 @@ STATUS_WRONG_WORDS = b"\2"
 MAX_LOCAL_REQUEST_BYTES = 64 * 1024
 _EXCHANGE_TIMEOUT = 15.0
 """Seconds that one exchange may take."""
-MAX_SILENT = 256
+MAX_SILENT_CONNECTIONS = 256
 """Connections on which nothing has arrived yet."""
 _LEASE_SECONDS = 600
 """The port mapping's lifetime in seconds. It is short, in case this process is killed."""
@@ -61,15 +61,15 @@ class _Offer(msgspec.Struct):
 
 
 class SilentConnections:
-    """The connections that have not sent their first message. Beyond `MAX_SILENT`, the oldest one of the host with the
-    most is closed, so that one host cannot lock out the others."""
+    """The connections that have not sent their first message. Beyond `MAX_SILENT_CONNECTIONS`, the oldest one of the
+    host with the most is closed, so that one host cannot lock out the others."""
 
     def __init__(self) -> None:
         self._hosts: dict[asyncio.StreamWriter, bytes] = {}
 
     def add(self, writer: asyncio.StreamWriter) -> None:
         self._hosts[writer] = _source_prefix(writer.get_extra_info("peername"))
-        if len(self._hosts) > MAX_SILENT:
+        if len(self._hosts) > MAX_SILENT_CONNECTIONS:
             (busiest, _), *_ = Counter(self._hosts.values()).most_common(1)
             oldest = next(each for each, host in self._hosts.items() if host == busiest)
             self.remove(oldest)

@@ -25,7 +25,7 @@ from smeg.edges.serving.dns_server import (
 )
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
 
-MAX_PENDING, MAX_PENDING_OF_CLIENT = 512, 192
+MAX_PENDING, MAX_PENDING_PER_CLIENT = 512, 192
 """Limits on queries that await an upstream server: in total, and per client address."""
 _ALL_ADDRESSES = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
@@ -45,7 +45,7 @@ class PendingQueries:
 
     def admit(self, query: ReceivedQuery) -> bool:
         """Reserve a slot for the query until `reply`. Returns False if a limit is reached."""
-        if self._by_client.total() >= MAX_PENDING or self._by_client[query.client] >= MAX_PENDING_OF_CLIENT:
+        if self._by_client.total() >= MAX_PENDING or self._by_client[query.client] >= MAX_PENDING_PER_CLIENT:
             return False
         self._by_client[query.client] += 1
         return True

@@ -31,11 +31,11 @@ from smeg.edges.ssh.settings import (
     MeshNames,
     Setting,
     as_options,
-    chosen_keys,
     knows_host_key,
     login_settings,
     member_settings,
-    run_client,
+    non_default_keys,
+    run_ssh_tool,
 )
 from smeg.errors import LocalError
 
@@ -83,7 +83,7 @@ def remember_login(login: Login, node: str, address: IPv6Address) -> None:
     values, old_text = dict(settings), _run_on_file(login.account, node, _READ_SCRIPT)
     port, key = _find_sshd(login, address, int(values["port"]), old_text)
     comments = [f"{login.destination} port {port}", f"user {values['user']}"]
-    comments += [f"{keyword} {value}" for keyword, value in chosen_keys(login.account, settings)]
+    comments += [f"{keyword} {value}" for keyword, value in non_default_keys(login.account, settings)]
     text = "".join(f"# {comment}\n" for comment in comments) + f"{node} {key}\n"
     if text != old_text:
         _run_on_file(login.account, node, _WRITE_SCRIPT, text)
@@ -105,7 +105,7 @@ def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text
     shows_other_keys = False
     for port in ports:
         scan = ["ssh-keyscan", "-t", "ed25519,ecdsa,rsa", "-T", str(_CONNECT_SECONDS), "-p", str(port), str(address)]
-        keys = _host_keys(run_client(login.account, scan).stdout)
+        keys = _host_keys(run_ssh_tool(login.account, scan).stdout)
         if login.fingerprint in keys:
             return port, keys[login.fingerprint]
         shows_other_keys |= bool(keys)

@@ -62,7 +62,7 @@ def login_settings(account: Account, destination: Destination, options: Sequence
     ]
 
 
-def chosen_keys(account: Account, settings: Sequence[Setting]) -> list[Setting]:
+def non_default_keys(account: Account, settings: Sequence[Setting]) -> list[Setting]:
     """The `IDENTITY_KEYWORDS` settings that differ from ssh's defaults. Raises `LocalError`."""
     defaults = login_settings(account, Destination(None, "host.invalid", None), ["-F", "/dev/null"])
     return [each for each in _differing(settings, defaults) if each.keyword in IDENTITY_KEYWORDS]
@@ -102,10 +102,10 @@ def knows_host_key(account: Account, destination: Destination, options: Sequence
     files = re.split(" (?=[/~])", " ".join(values.get(f"{whose}knownhostsfile", "") for whose in ("user", "global")))
     paths = (account.user.pw_dir + file[1:] if file.startswith("~/") else file for file in files)
     host = values.get("hostkeyalias", host)
-    return any(run_client(account, ["ssh-keygen", "-F", host, "-f", path]).returncode == 0 for path in paths)
+    return any(run_ssh_tool(account, ["ssh-keygen", "-F", host, "-f", path]).returncode == 0 for path in paths)
 
 
-def run_client(account: Account, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
+def run_ssh_tool(account: Account, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
     """Run an OpenSSH tool that needs no input. Raises `LocalError`."""
     try:
         return subprocess.run(
@@ -126,7 +126,7 @@ def _differing(settings: Sequence[Setting], others: Sequence[Setting]) -> list[S
 
 
 def _effective_config(account: Account, destination: Destination, options: Sequence[str]) -> list[Setting]:
-    result = run_client(account, ["ssh", "-G", "-T", *options, *destination.arguments()])
+    result = run_ssh_tool(account, ["ssh", "-G", "-T", *options, *destination.arguments()])
     config = [Setting(*line.partition(" ")[::2]) for line in result.stdout.splitlines()]
     if result.returncode or not dict(config).keys() >= {"hostname", "port", "user"}:
         message = f"ssh, run by {account.user.pw_name}, does not show its settings: {result.stderr.strip()}"

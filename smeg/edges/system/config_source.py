@@ -51,7 +51,7 @@ class ConfigSource:
             return ConfigText()
         try:
             if os.geteuid() == 0 and daemon_user.belongs_to_daemon(path):
-                message = f"root does not read {path}, because the user {daemon_user.NAME} can change that file"
+                message = f"root does not read {path}, because the user {daemon_user.USER_NAME} can change that file"
                 hint = f"check its contents, and put them into a file of root at {self.default_files[0]}"
                 raise LocalError("config-exposed", message, hint)
             self._file = path

@@ -22,8 +22,8 @@ from smeg.default_paths import config_files
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem, SmegError
 
-NAME = "smeg-node"
-MEMORY_FOLDER = Path("/run", NAME)
+USER_NAME = "smeg-node"
+TMPFS_FOLDER = Path("/run", USER_NAME)
 """A tmpfs folder in which the user can write even while the disk is full."""
 CAPABILITIES = {"NET_ADMIN": 12, "NET_RAW": 13, "NET_BIND_SERVICE": 10}
 """The capabilities that the daemon keeps, with their numbers in linux/capability.h."""
@@ -42,7 +42,7 @@ class User(NamedTuple):
 def daemon_user() -> User | None:
     """None if this host does not have the user."""
     try:
-        entry = pwd.getpwnam(NAME)
+        entry = pwd.getpwnam(USER_NAME)
     except KeyError:
         return None
     return User(entry.pw_uid, entry.pw_gid) if entry.pw_uid else None

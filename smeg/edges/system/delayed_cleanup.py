@@ -11,7 +11,7 @@ from smeg.edges.system.root_requests import RemoveLater
 
 MAX_SHUTDOWN_SECONDS = 50.0
 """The longest time that a stopping daemon, or `smeg-node --clean-up`, takes to exit."""
-REMOVE_AFTER = 10
+GRACE_SECONDS = 10
 """The grace period after the daemon's exit, in seconds."""
 MAX_STARTUP_SECONDS = 20
 """Extra time for a daemon that is already starting to take the state folder's lock, which is slow on a busy machine."""
@@ -35,7 +35,7 @@ network namespace. SIGTERM ends all waiting, so that a machine that shuts down c
 def _remove_later_here(lock_file: Path) -> None:
     clean_up = [sys.executable, *sys.orig_argv[1:], "--clean-up"]
     subprocess.Popen(
-        ["sh", "-c", _DELAY_SCRIPT, str(REMOVE_AFTER), str(MAX_STARTUP_SECONDS), lock_file, *clean_up],
+        ["sh", "-c", _DELAY_SCRIPT, str(GRACE_SECONDS), str(MAX_STARTUP_SECONDS), lock_file, *clean_up],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,

@@ -15,7 +15,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.hooks import NAME_VARIABLES, Command, Hook, Hooks
 from smeg.problems.interfaces import HOOK_FAILED
 
-DOWN_LIMIT = 3.0
+MAX_DOWN_HOOK_SECONDS = 3.0
 """The maximum timeout of `preDown` and `postDown`, in seconds, so that a stopping daemon exits promptly."""
 
 
@@ -64,7 +64,7 @@ start_hook = root_helper.here_or_in_helper(run_hook, _run_in_helper)
 
 
 def _timeout_of(hooks: Hooks, hook: Hook) -> float:
-    return hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(hooks.limit, DOWN_LIMIT)
+    return hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(hooks.limit, MAX_DOWN_HOOK_SECONDS)
 
 
 def check_trusted(path: Path) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Literal
 
-CONF = Path("/proc/sys/net/ipv6/conf")
+IPV6_CONF = Path("/proc/sys/net/ipv6/conf")
 _IPV4 = Path("/proc/sys/net/ipv4")
 _DEFAULT_EPHEMERAL_PORT = 32768
 
@@ -20,9 +20,9 @@ def read_kernel_file(path: Path | str) -> str:
 
 def ipv6_state(interface: str = "default") -> Literal["on", "off", "absent"]:
     """New interfaces inherit from `default`. Writing to `all` changes that too, but its own value has no effect."""
-    if not CONF.is_dir():
+    if not IPV6_CONF.is_dir():
         return "absent"
-    return "on" if read_kernel_file(CONF / interface / "disable_ipv6") in ("", "0") else "off"
+    return "on" if read_kernel_file(IPV6_CONF / interface / "disable_ipv6") in ("", "0") else "off"
 
 
 def first_ephemeral_port() -> int:

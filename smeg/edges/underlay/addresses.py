@@ -145,7 +145,7 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
     return tuple(Endpoint(address, port) for address in result)
 
 
-def reachable(endpoint: Endpoint) -> bool:
+def has_route(endpoint: Endpoint) -> bool:
     """Whether the kernel has a route to `endpoint`. This does not test whether the endpoint responds."""
     return source_address(endpoint) is not None
 

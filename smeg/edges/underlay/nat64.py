@@ -42,12 +42,12 @@ def prefixes(addresses: Iterable[str]) -> tuple[IPv6Network, ...]:
             address = IPv6Address(text)
             for length in _PREFIX_LENGTHS:
                 prefix = IPv6Network((address, length), strict=False)
-                if any(translated(each, prefix) == address for each in _DISCOVERY_ADDRESSES):
+                if any(embed_ipv4(each, prefix) == address for each in _DISCOVERY_ADDRESSES):
                     found[prefix] = None
     return tuple(found)
 
 
-def translated(address: IPv4Address, prefix: IPv6Network) -> IPv6Address:
+def embed_ipv4(address: IPv4Address, prefix: IPv6Network) -> IPv6Address:
     """The IPv6 address for an IPv4 address behind a translator (RFC 6052, section 2.2)."""
     octets = bytearray(prefix.network_address.packed)
     # Bits 64 to 71 stay zero.
@@ -63,7 +63,7 @@ def synthesise(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
     with suppress(ValueError):
         address = IPv4Address(host)
         usable = (prefix for prefix in translators if prefix != _WELL_KNOWN_PREFIX or not is_private(host))
-        yield from (str(translated(address, prefix)) for prefix in usable)
+        yield from (str(embed_ipv4(address, prefix)) for prefix in usable)
 
 
 def advertised_prefixes() -> tuple[IPv6Network, ...]:

@@ -17,7 +17,7 @@ from socket import AF_INET, AF_INET6, inet_pton
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.underlay import nat64
-from smeg.edges.underlay.addresses import is_behind_nat, nat64_addresses, reachable, resolve_member
+from smeg.edges.underlay.addresses import has_route, is_behind_nat, nat64_addresses, resolve_member
 
 CACHE_TIME = 300.0
 """The TTL of a successful lookup, in seconds."""
@@ -187,7 +187,7 @@ class Resolver:
     def _has_route(self, endpoint: Endpoint, now: float) -> bool:
         checked_at, found = self._route_cache.get(endpoint, (-ROUTE_CACHE_TIME, False))
         if now - checked_at >= ROUTE_CACHE_TIME:
-            found = reachable(endpoint)
+            found = has_route(endpoint)
             self._route_cache[endpoint] = (now, found)
             if len(self._route_cache) > MAX_CACHED:
                 self._route_cache.popitem(last=False)

@@ -30,7 +30,7 @@ class AllowedIps:
         self._assigned_ipv4: set[IPv6Network] = set()
         """The IPv4 prefixes that this backend has ever assigned, and that are therefore not foreign."""
 
-    def forget(self) -> None:
+    def invalidate(self) -> None:
         """Invalidate the cache after an error. Until the next `load`, peers are set with all their allowed IPs."""
         self._by_peer.clear()
         self._owners.clear()
@@ -60,7 +60,7 @@ class AllowedIps:
 
     def apply_as_deltas(self, operations: Iterable[SetPeer | RemovePeer]) -> list[SetPeer | RemovePeer]:
         """Apply `operations` to the cache, and return equivalent incremental ones. If sending these to WireGuard fails,
-        the caller must call `forget`."""
+        the caller must call `invalidate`."""
         deltas: list[SetPeer | RemovePeer] = []
         orphaned: dict[IPv6Network, None] = {}
         for operation in operations:

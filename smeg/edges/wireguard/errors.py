@@ -21,7 +21,7 @@ from smeg.problems.interfaces import (
 MIN_MTU = 1280
 """In bytes. With a smaller MTU, Linux disables IPv6 on an interface (RFC 8200, section 5)."""
 MAX_MTU = 65535
-GONE = (errno.ENODEV, errno.ENXIO)
+GONE_ERRNOS = (errno.ENODEV, errno.ENXIO)
 """These errors mean that the interface does not exist any more."""
 
 
@@ -48,7 +48,7 @@ def error_for_errno(error_number: int, action: str, subject: str, codes: dict[in
         return LocalError(code, message)
     if error_number in (errno.EPERM, errno.EACCES):
         return no_permission(message)
-    if error_number in GONE:
+    if error_number in GONE_ERRNOS:
         return device_gone(subject)
     if error_number == errno.EADDRINUSE:
         return PORT_IN_USE.error(message)

@@ -12,7 +12,7 @@ import socket
 import struct
 
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.edges.wireguard.programs import FIRST_FAST_VERSION
+from smeg.edges.wireguard.programs import FIRST_BATCHING_VERSION
 from smeg.edges.wireguard.uapi import uapi_socket
 from smeg.edges.wireguard.version_check import running_version
 
@@ -33,7 +33,7 @@ def wireguard_uses_udp_gro() -> bool:
     """Whether any mesh interface is run by a wireguard-go that sets UDP_GRO. This is assumed for a root process, whose
     version an unprivileged daemon cannot read."""
     return any(
-        uapi_socket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FIRST_FAST_VERSION
+        uapi_socket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FIRST_BATCHING_VERSION
         for name in mesh_interfaces()
     )
 

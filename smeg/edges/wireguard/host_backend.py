@@ -95,7 +95,7 @@ class HostBackend(ABC):
 
     def close(self) -> None:
         self._interface = self._watch = None
-        self._allowed_ips.forget()
+        self._allowed_ips.invalidate()
         with self._cleanup:
             self._close_wireguard()
 
@@ -160,7 +160,7 @@ class HostBackend(ABC):
         try:
             self._set_peers(self._allowed_ips.apply_as_deltas(operations))
         except LocalError:
-            self._allowed_ips.forget()
+            self._allowed_ips.invalidate()
             raise
 
     def _require_open(self) -> OpenInterface:

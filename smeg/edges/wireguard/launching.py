@@ -16,12 +16,12 @@ from contextlib import ExitStack
 
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import BindWireGuardSocket, OpenTun
-from smeg.edges.wireguard.programs import FIRST_FAST_VERSION, TUN, version
+from smeg.edges.wireguard.programs import FIRST_BATCHING_VERSION, TUN, query_version
 from smeg.errors import LocalError
 from smeg.problems.interfaces import NO_BACKEND
 
 ERROR_OUTPUT_SECONDS = 2.0
-"""The timeout of the rerun in `error_output`."""
+"""The timeout of the rerun in `rerun_for_error`."""
 # From linux/if_tun.h.
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI, _IFF_VNET_HDR = 0x400454CA, 0x0001, 0x1000, 0x4000
 
@@ -74,12 +74,12 @@ def _create_tun(program: str, name: str, cleanup: ExitStack) -> int:
         raise NO_BACKEND.error(f"root cannot open {TUN}: {error.strerror}", "closed_tun") from error
     cleanup.callback(os.close, tun)
     # Versions with TUN offloads expect a virtio-net header before each packet, older ones packet information.
-    header_flags = _IFF_NO_PI | _IFF_VNET_HDR if (version(program) or (0, 0, 0)) >= FIRST_FAST_VERSION else 0
+    header_flags = _IFF_NO_PI | _IFF_VNET_HDR if (query_version(program) or (0, 0, 0)) >= FIRST_BATCHING_VERSION else 0
     fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | header_flags))
     return tun
 
 
-def error_output(program: str, name: str) -> str:
+def rerun_for_error(program: str, name: str) -> str:
     """Rerun a process that failed to start, and return its last lines of output, without wireguard-go's banner."""
     try:
         with launch(program, name, subprocess.PIPE) as process:

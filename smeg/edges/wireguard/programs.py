@@ -18,11 +18,11 @@ STOP_SECONDS = 3.0
 DEFAULT_NAME = "wireguard-go"
 NAMES = (DEFAULT_NAME, "wireguard")
 """The name in packages, and the name that `go install` gives it."""
-OWN_FOLDER = f"{sys.prefix}/bin"
+BUNDLED_FOLDER = f"{sys.prefix}/bin"
 """Holds the bundled wireguard-go. It is searched first, because older builds report the same version."""
-FOLDERS = ("/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
+EXTRA_FOLDERS = ("/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
 """Folders that are searched after those in PATH, because services often have a short PATH."""
-FIRST_FAST_VERSION = (0, 0, 20250522)
+FIRST_BATCHING_VERSION = (0, 0, 20250522)
 """From this version on, wireguard-go batches packets (GSO and GRO), for about five times the throughput."""
 _BATCHING_FUNCTION = b"handleVirtioRead"
 """A symbol of the batching code. Snapshot builds all report version 0.0.20230223, with or without batching."""
@@ -45,11 +45,11 @@ def choose_program(program: str) -> str:
     if len(candidates) == 1:
         return candidates[0]
     # Among equal versions, `max` keeps the first one found.
-    return max(candidates, key=lambda path: version(path) or (0, 0, 0), default=program)
+    return max(candidates, key=lambda path: query_version(path) or (0, 0, 0), default=program)
 
 
 def installed_programs() -> list[str]:
-    path = os.pathsep.join([OWN_FOLDER, os.environ.get("PATH", os.defpath), *FOLDERS])
+    path = os.pathsep.join([BUNDLED_FOLDER, os.environ.get("PATH", os.defpath), *EXTRA_FOLDERS])
     candidates = [
         str(Path(directory, name))
         for directory in path.split(os.pathsep)
@@ -63,13 +63,15 @@ def installed_programs() -> list[str]:
             by_real_path.setdefault(os.path.realpath(candidate), candidate)
     # An unrelated executable may also be named "wireguard".
     return [
-        candidate for candidate in by_real_path.values() if Path(candidate).name == DEFAULT_NAME or version(candidate)
+        candidate
+        for candidate in by_real_path.values()
+        if Path(candidate).name == DEFAULT_NAME or query_version(candidate)
     ]
 
 
-def version(program: str, user: User | None = None, descriptors: Sequence[int] = ()) -> Version | None:
+def query_version(program: str, user: User | None = None, descriptors: Sequence[int] = ()) -> Version | None:
     """Run `program --version` as `user`, passing it `descriptors`. None if it is not wireguard-go. A snapshot build
-    with batching counts as `FIRST_FAST_VERSION`."""
+    with batching counts as `FIRST_BATCHING_VERSION`."""
     try:
         output = subprocess.run(
             [program, "--version"],
@@ -91,7 +93,7 @@ def version(program: str, user: User | None = None, descriptors: Sequence[int] =
     if match is None:
         return None
     reported = int(match[1]), int(match[2]), int(match[3])
-    return FIRST_FAST_VERSION if reported < FIRST_FAST_VERSION and _has_batching(program) else reported
+    return FIRST_BATCHING_VERSION if reported < FIRST_BATCHING_VERSION and _has_batching(program) else reported
 
 
 def _has_batching(program: str) -> bool:

@@ -57,7 +57,7 @@ def address_message(index: int, address: IPv4Interface | IPv6Interface) -> nlmsg
     return message(ifaddrmsg, family=family, prefixlen=length, flags=flags, index=index, IFA_LOCAL=str(address.ip))
 
 
-def read_address(address: nlmsg) -> IPv4Interface | IPv6Interface:
+def decode_address(address: nlmsg) -> IPv4Interface | IPv6Interface:
     """Prefers IFA_LOCAL, because on a point-to-point link IFA_ADDRESS is the remote address."""
     return ip_interface(f"{address.get('local') or address.get('address')}/{address['prefixlen']}")
 
@@ -86,7 +86,7 @@ def route_message(route: KernelRoute, scope: str = "nowhere", **extra_fields: ob
     )
 
 
-def read_route(route: nlmsg) -> KernelRoute:
+def decode_own_route(route: nlmsg) -> KernelRoute:
     address = route.get("dst", "0.0.0.0" if route["family"] == AF_INET else "::")
     kind = _KINDS.get(route["type"], "unicast")
     return KernelRoute(
@@ -128,7 +128,7 @@ def rule_message(rule: RoutingRule) -> nlmsg:
     )
 
 
-def read_rule(rule: nlmsg) -> RoutingRule:
+def decode_rule(rule: nlmsg) -> RoutingRule:
     mark = rule.get("fwmark", 0) if rule.get("fwmask") else ANY
     inverted = bool(rule["flags"] & _FIB_RULE_INVERT)
     suppress = rule.get("suppress_prefixlen", _ALL_BITS)
@@ -151,8 +151,8 @@ def read_rule(rule: nlmsg) -> RoutingRule:
     )
 
 
-def read_foreign_rule(rule: nlmsg) -> ForeignRule:
-    parsed = read_rule(rule)
+def decode_foreign_rule(rule: nlmsg) -> ForeignRule:
+    parsed = decode_rule(rule)
     return ForeignRule(
         parsed.priority,
         parsed.table,

@@ -20,16 +20,16 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
-from smeg.edges.wireguard.errors import GONE, device_gone, ipv6_disabled, translate_errors
+from smeg.edges.wireguard.errors import GONE_ERRNOS, device_gone, ipv6_disabled, translate_errors
 from smeg.edges.wireguard.route_messages import (
     FAMILIES,
     address_message,
+    decode_address,
+    decode_foreign_rule,
+    decode_own_route,
+    decode_rule,
     message,
     new_route_message,
-    read_address,
-    read_foreign_rule,
-    read_route,
-    read_rule,
     route_message,
     rule_message,
 )
@@ -67,7 +67,7 @@ class RouteSocket:
     def __init__(self) -> None:
         with translate_errors("open a netlink socket", "the kernel"):
             self._netlink = Netlink(NETLINK_ROUTE)
-            self._netlink.filter_dumps()
+            self._netlink.enable_dump_filters()
         self._checked_families: set[int] = set()
 
     def close(self) -> None:
@@ -88,7 +88,7 @@ class RouteSocket:
     # Links.
 
     def find_link(self, name: str) -> Link | None:
-        with translate_errors("look for the interface", name, ignored=GONE):
+        with translate_errors("look for the interface", name, ignored=GONE_ERRNOS):
             return self._read_link(message(ifinfmsg, IFLA_IFNAME=name))
         return None
 
@@ -117,7 +117,7 @@ class RouteSocket:
         return self.link(name)
 
     def remove_link(self, index: int) -> None:
-        with translate_errors("remove", f"interface {index}", ignored=GONE):
+        with translate_errors("remove", f"interface {index}", ignored=GONE_ERRNOS):
             self._request(rtnl.RTM_DELLINK, CHANGE, message(ifinfmsg, index=index))
 
     def bring_up(self, name: str, mtu: int) -> None:
@@ -144,9 +144,11 @@ class RouteSocket:
         return [*self._addresses(AF_INET, 0), *self._addresses(AF_INET6, 0)]
 
     def _addresses(self, family: int, index: int) -> list[tuple[int, IPv4Interface | IPv6Interface]]:
-        with translate_errors("read the addresses", f"interface {index}" if index else "the kernel", ignored=GONE):
+        with translate_errors(
+            "read the addresses", f"interface {index}" if index else "the kernel", ignored=GONE_ERRNOS
+        ):
             replies = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=family, index=index))
-            return [(each["index"], read_address(each)) for each in replies if each["family"] == family]
+            return [(each["index"], decode_address(each)) for each in replies if each["family"] == family]
         return []
 
     def add_address(self, link: Link, address: IPv4Interface | IPv6Interface) -> None:
@@ -166,7 +168,11 @@ class RouteSocket:
         """smegmesh's routes in all tables. The kernel filters the dump, because a router may have a million routes."""
         with translate_errors("read the routes", "the kernel"):
             replies = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
-        return [read_route(each) for each in replies if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)]
+        return [
+            decode_own_route(each)
+            for each in replies
+            if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)
+        ]
 
     def add_route(self, route: KernelRoute, interface: str) -> None:
         """`interface` is the name for error messages."""
@@ -205,13 +211,13 @@ class RouteSocket:
     def rules(self, family: int = 6) -> list[RoutingRule] | None:
         """smegmesh's routing rules. None if the kernel has no policy routing."""
         found = self._all_rules(family)
-        return None if found is None else [read_rule(each) for each in found if each.get("protocol") == PROTOCOL]
+        return None if found is None else [decode_rule(each) for each in found if each.get("protocol") == PROTOCOL]
 
     def foreign_rules(self, family: int) -> list[ForeignRule] | None:
         """The foreign routing rules, including the kernel's, in order. None if the kernel has no policy routing."""
         if (found := self._all_rules(family)) is None:
             return None
-        return [read_foreign_rule(each) for each in found if each.get("protocol") != PROTOCOL]
+        return [decode_foreign_rule(each) for each in found if each.get("protocol") != PROTOCOL]
 
     def _all_rules(self, family: int) -> list[nlmsg] | None:
         with translate_errors("read the routing rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):

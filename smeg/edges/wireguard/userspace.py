@@ -18,7 +18,7 @@ from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
 from smeg.edges.wireguard.errors import device_gone, error_for_errno, interface_taken, port_in_use
 from smeg.edges.wireguard.host_backend import HostBackend, check_key
-from smeg.edges.wireguard.launching import error_output, launch
+from smeg.edges.wireguard.launching import launch, rerun_for_error
 from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, choose_program
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.edges.wireguard.uapi import (
@@ -151,7 +151,7 @@ class UserspaceBackend(HostBackend):
         while not ready():
             has_exited = self._child is not None and self._child.poll() is not None
             if has_exited or time.monotonic() > deadline:
-                output = error_output(choose_program(self._program), name) if has_exited else ""
+                output = rerun_for_error(choose_program(self._program), name) if has_exited else ""
                 reason = "stopped immediately" if has_exited else f"was not ready within {START_SECONDS:g} s"
                 message = f"{self._program} -f {name} {reason}" + (f": {output}" if output else "")
                 if not os.path.exists(TUN):

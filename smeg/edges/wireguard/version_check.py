@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 
 from smeg.edges.system.listeners import listener_at
-from smeg.edges.wireguard.programs import FIRST_FAST_VERSION, Version, choose_program, socket_path, version
+from smeg.edges.wireguard.programs import FIRST_BATCHING_VERSION, Version, choose_program, query_version, socket_path
 
 _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 
@@ -17,12 +17,12 @@ def slow_version(program: str, reported: Iterable[str]) -> tuple[str, bool]:
 
     `reported` are the versions that run the daemon's interfaces. Without any, the installed version counts.
     """
-    newest_installed = version(choose_program(program))
+    newest_installed = query_version(choose_program(program))
     running = [(int(found[1]), int(found[2]), int(found[3])) for found in map(_VERSION.fullmatch, reported) if found]
     in_use = min(running, default=newest_installed)
-    if in_use is None or in_use >= FIRST_FAST_VERSION:
+    if in_use is None or in_use >= FIRST_BATCHING_VERSION:
         return "", False
-    return version_text(in_use), newest_installed is not None and newest_installed >= FIRST_FAST_VERSION
+    return version_text(in_use), newest_installed is not None and newest_installed >= FIRST_BATCHING_VERSION
 
 
 def version_text(found: Version | None) -> str:
@@ -40,6 +40,6 @@ def running_version(interface: str) -> Version | None:
         # The process controls its executable, so run that with no more privileges than the process has.
         other_user = user if user.uid != os.geteuid() else None
         with open(f"/proc/{pid}/exe", "rb") as program:
-            return version(f"/proc/self/fd/{program.fileno()}", other_user, [program.fileno()])
+            return query_version(f"/proc/self/fd/{program.fileno()}", other_user, [program.fileno()])
     except OSError:
         return None

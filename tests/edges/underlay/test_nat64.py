@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.underlay.nat64 import advertised_prefixes, prefixes, read_prefixes, translated
+from smeg.edges.underlay.nat64 import advertised_prefixes, embed_ipv4, prefixes, read_prefixes
 from tests.edges.underlay.lookups import orders_with_two_nat64_prefixes
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world, wait_for
@@ -46,13 +46,13 @@ while True:
     ],
 )
 def test_addresses_are_those_of_rfc_6052(prefix: str, stands: str) -> None:
-    assert translated(IPv4Address("192.0.2.33"), IPv6Network(prefix)) == IPv6Address(stands)
+    assert embed_ipv4(IPv4Address("192.0.2.33"), IPv6Network(prefix)) == IPv6Address(stands)
 
 
 @given(st.integers(0, 2**64 - 1), st.sampled_from(LENGTHS), st.sampled_from(["192.0.0.170", "192.0.0.171"]))
 def test_a_prefix_of_any_length_is_found(bits: int, length: int, known: str) -> None:
     prefix = IPv6Network((bits << 64, length), strict=False)
-    answers = ["192.0.0.170", "192.0.0.171", str(translated(IPv4Address(known), prefix))]
+    answers = ["192.0.0.170", "192.0.0.171", str(embed_ipv4(IPv4Address(known), prefix))]
     assert prefix in prefixes(answers)
     assert not prefixes([*answers[:2], "2001:db8::1", "localhost"])
 
