@@ -7,6 +7,5 @@ A user copies a file to a member behind NAT:
 3. A probe is answered (`evidence/path_probes.py`). `member_endpoints.py` notes where, and both ends agree to switch.
 4. `states.py` puts that agreement into the member's path state, and `choice.py` now takes the direct path.
 
-If a tunnel stops answering, `diagnosis/` finds out why. `agreements/` runs in the Paths actor, and the rest in the
-WireGuard device actor.
+`diagnosis/` explains dead tunnels. `agreements/` runs in the Paths actor, and the rest in the WireGuard device actor.
 """

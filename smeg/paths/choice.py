@@ -5,10 +5,10 @@ The interface's planner and the commands `why` and `status` all call `choose_pat
 | If | The path is | WireGuard is given |
 |---|---|---|
 | the member is dead, or a client has no live relay | `NONE` | |
-| two peers have agreed that a third one relays | `THIRD_PEER` | the endpoint of the tunnel with that peer |
-| one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the same for the relay |
+| two peers have agreed that a third one relays | `THIRD_PEER` | that peer's endpoint |
+| one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the relay's endpoint |
 | this node has initiated WireGuard over TCP | `TCP` | a local port |
-| the member has initiated it, and WireGuard replies that way | `TCP` | the same as without TCP |
+| the member has initiated it, and WireGuard replies that way | `TCP` | its UDP endpoint |
 | both ends have agreed on a hole-punched path | `THROUGH_NAT` | an endpoint from the agreement |
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
 
@@ -29,7 +29,7 @@ from smeg.model.tunnels.path_state import AgreedPath, Cause, Diagnosis
 from smeg.paths.hops import Hops
 from smeg.paths.view import View
 
-Observed = Callable[[NodeKey], Endpoint | None]
+ObservedEndpoint = Callable[[NodeKey], Endpoint | None]
 """Returns the endpoint at which WireGuard has reached a member."""
 
 
@@ -43,7 +43,7 @@ class PathType(Enum):
 
 
 class Reason(Enum):
-    """Why a path is not direct, or does not work."""
+    """Why a path is not direct, or does not work. *Silent* means that a tunnel does not answer."""
 
     OWN_IS_CLIENT = auto()
     MEMBER_IS_CLIENT = auto()
@@ -69,23 +69,20 @@ class ChosenPath(Struct, frozen=True):
     @property
     def works(self) -> bool:
         """Whether nothing shows that packets are lost."""
-        return self.kind is not PathType.NONE and self.reason not in (
-            Reason.NEXT_HOP_SILENT,
-            Reason.SILENT_THROUGH_RELAY,
-        )
+        is_silent = self.reason in (Reason.NEXT_HOP_SILENT, Reason.SILENT_THROUGH_RELAY)
+        return self.kind is not PathType.NONE and not is_silent
 
 
 def choose_path(
-    member: NodeKey, view: View, hops: Hops, candidate: Endpoint | None, observed: Observed = lambda _: None
+    member: NodeKey, view: View, hops: Hops, candidate: Endpoint | None, observed: ObservedEndpoint = lambda _: None
 ) -> ChosenPath:
     """`candidate` is the UDP endpoint that `member_endpoints.py` has picked for the member, or for its relay."""
     hop_state = view.state_of(hops.relayed.get(member, member))
     endpoint = hop_state.chosen_tcp or (hop_state.roamed_to if member in hops.relayed else None) or candidate
     next_hop, used = _next_hop(member, view, hops, observed), observed(member)
     if next_hop is None or member in view.pruned:
-        return ChosenPath(
-            PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY, None, endpoint, used
-        )
+        why_none = Reason.DEAD if member in view.pruned else Reason.NO_RELAY
+        return ChosenPath(PathType.NONE, why_none, None, endpoint, used)
     kind, reason = _unrelayed_kind(member, view, used) if next_hop == member else _relayed_kind(member, view)
     if view.state_of(next_hop).silence is not None:
         reason = Reason.NEXT_HOP_SILENT
@@ -94,7 +91,7 @@ def choose_path(
     return ChosenPath(kind, reason, next_hop, endpoint, used)
 
 
-def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> NodeKey | None:
+def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoint) -> NodeKey | None:
     """The planned next hop, unless WireGuard has roamed to another one."""
     planned, used = hops.first(member), observed(member)
     if used is None or planned is None or hops.via(member) != member:
@@ -103,7 +100,7 @@ def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> No
         return planned
     if used in view.members[member].direct_endpoints or used == view.state_of(member).tcp:
         return member
-    # The silence of a relayed member is about its published endpoints, and says nothing about this endpoint.
+    # A relayed member's `silence` refers to its published endpoints, not to this one.
     return view.neighbours_by_endpoint.get(used, member if view.state_of(member).silence is None else planned)
 
 

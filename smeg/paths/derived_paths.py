@@ -2,8 +2,7 @@
 
 Each pair of members has an end-to-end WireGuard tunnel. Where there is no direct path, a relay forwards its encrypted
 packets. All nodes derive the same relay and standby relay for a client from the members and their liveness
-(`relays.py`). A *detour* is an agreed path between two peers through a third one. Relays of older versions have to
-decrypt.
+(`relays.py`). A *detour* is an agreed path between two peers through a third one. Older relays have to decrypt.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from smeg.paths.relays import Relays
 
 
 class DerivedPaths:
-    """`agreed`: member → the agreed next hop. `dialled`: members with which a direct path is being probed or used.
+    """`agreed`: member → the agreed next hop. `hole_punched`: members with which a direct path is being probed or used.
     `silent`: on a client, the peers whose direct tunnels do not answer. `down`: members whose daemon is down while
     their host is up."""
 
@@ -31,7 +30,7 @@ class DerivedPaths:
         members: Members,
         pruned: AbstractSet[NodeKey],
         agreed: Mapping[NodeKey, NodeKey],
-        dialled: Iterable[NodeKey],
+        hole_punched: Iterable[NodeKey],
         silent: AbstractSet[NodeKey] = frozenset(),
         down: AbstractSet[NodeKey] = frozenset(),
     ) -> None:
@@ -40,9 +39,9 @@ class DerivedPaths:
         self._pruned = pruned
         self._agreed = agreed
         self._silent = silent
-        self._dialled = {key for key in dialled if key in members}
+        self._hole_punched = {key for key in hole_punched if key in members}
         self._direct = {key for key, hop in agreed.items() if key == hop and key in members}
-        self._probed = self._dialled - self._direct
+        self._probed = self._hole_punched - self._direct
         self.relays = Relays(members, pruned, down)
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
@@ -68,27 +67,28 @@ class DerivedPaths:
         hops, decrypted = self.hops_to(self._members.table), self.relays.decrypted_members()
         if not decrypted:
             return hops
-        served, _ = self._paths_to_clients(self._members.rings.clients)
-        kept_open = self._dialled | served
+        direct_clients, _ = self._paths_to_clients(self._members.rings.clients)
+        kept_open = self._hole_punched | direct_clients
         return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
 
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:
         """The paths to those of these nodes that are members, if relays decrypt the packets of no member."""
-        to = {key: self._decrypting_detours.get(key, key) for key in keys if self._gets_packets(key)}
-        served, relayed = self._paths_to_clients(keys)
+        next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._gets_packets(key)}
+        direct_clients, relayed = self._paths_to_clients(keys)
         if self._own.role is not Role.CLIENT:
-            relayed = {key: hop for key, hop in self._detours.items() if key in to} | relayed
+            relayed = {key: hop for key, hop in self._detours.items() if key in next_hops} | relayed
         elif (own_relays := self.own_relays) is not None:
             without_relay = self._direct | (own_relays.all() - self._silent) | {own_relays.relay}
-            relayed = {key: own_relays.relay for key in to if key not in without_relay}
+            relayed = {key: own_relays.relay for key in next_hops if key not in without_relay}
         else:
             # No peer is alive, so this client has only its direct paths.
-            to = {key: key for key in keys if key in self._direct}
-        return Hops(frozenset({*to, *served, *self._dialled.intersection(keys)}), to, None, relayed)
+            next_hops = {key: key for key in keys if key in self._direct}
+        neighbours = frozenset({*next_hops, *direct_clients, *self._hole_punched.intersection(keys)})
+        return Hops(neighbours, next_hops, None, relayed)
 
     def _paths_to_clients(self, keys: Iterable[NodeKey]) -> tuple[set[NodeKey], dict[NodeKey, NodeKey]]:
         """On a peer: the clients among these nodes that it reaches directly, and the relay to each other client."""
-        own, served, relayed = self._own.key, set(), {}
+        own, direct_clients, relayed = self._own.key, set(), {}
         possible_clients = keys if self._own.role is not Role.CLIENT else ()
         for client in map(self._members.table.get, possible_clients):
             if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
@@ -100,7 +100,7 @@ class DerivedPaths:
             is_probing = self._own.is_undiallable_peer and own != relays.relay and client.key in self._probed
             if own in relays.all() and not has_lost_udp and not is_probing:
                 # Even if the client is thought dead, because WireGuard learns its new address only from its packets.
-                served.add(client.key)
+                direct_clients.add(client.key)
             elif self._gets_packets(client.key) and client.key not in self._direct:
                 relayed[client.key] = self._detours.get(relays.relay, relays.relay)
-        return served, relayed
+        return direct_clients, relayed

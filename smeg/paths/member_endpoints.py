@@ -1,8 +1,8 @@
 """Picks one of a member's candidate UDP endpoints, and the next one when the member does not answer.
 
-The candidates are the endpoints in the member's record, the one at which it answered a join by short code, and those
-that a relay has observed. First comes the one where WireGuard worked last, then one at a host that gossip has reached.
-For a negotiated direct path, only the candidates in the agreement count.
+The candidates are the endpoints in the member's record, the one at which it answered a join by invitation code, and
+those that a relay has observed. First comes the one where WireGuard worked last, then one at a host that gossip has
+reached. For a negotiated direct path, only the candidates in the agreement count.
 
 A choice holds until the caller calls `choose_again`, after a host name was resolved or half a minute has passed. An
 endpoint inside the mesh itself is never chosen. Nor is an unpublished one that is routed into a userspace VPN, which
@@ -35,8 +35,8 @@ from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
 from smeg.replacing import replace
 
 MAX_REMEMBERED = 256
-"""The most endpoints in `_worked`."""
-MAX_NAMED = 3
+"""The most endpoints in `_last_working`."""
+MAX_LISTED = 3
 """The most members that a problem lists."""
 
 
@@ -75,7 +75,7 @@ class MemberEndpoints:
         """`worked`: endpoints at which WireGuard has answered to earlier daemons."""
         self._overlay = overlay_prefix(mesh)
         self._resolver = resolver
-        self._worked = tuple(worked)[:MAX_REMEMBERED]
+        self._last_working = tuple(worked)[:MAX_REMEMBERED]
         """The endpoints where WireGuard has worked although others had priority, the latest first. No member is stored
         with them, because from one host an endpoint leads to one node."""
         self.gossip_hosts: frozenset[str] = frozenset()
@@ -84,13 +84,13 @@ class MemberEndpoints:
         self._unpublished: set[NodeKey] = set()
         self._moved: set[NodeKey] = set()
         """The members whose endpoints have changed since `take_moved`, although their records may be the same."""
-        self._checked = Members()
-        self._inside: set[NodeKey] = set()
-        """The members of `_checked` that publish an endpoint inside the mesh."""
+        self._checked_members = Members()
+        self._inside_overlay: set[NodeKey] = set()
+        """The members of `_checked_members` that publish an endpoint inside the mesh."""
         self._inherited: dict[bytes, Endpoint] = {}
         """The endpoints at which an adopted interface reached its peers, by WireGuard key."""
         self._code_endpoints: Mapping[bytes, Endpoint] = {}
-        """The endpoints at which members answered a join by short code, by their gossip (CURVE) keys."""
+        """The endpoints at which members answered a join by invitation code, by their gossip (CURVE) keys."""
         self._direct_choices: dict[NodeKey, Endpoint] = {}
         """The current candidate of each member with a negotiated direct path."""
 
@@ -106,7 +106,7 @@ class MemberEndpoints:
         }
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
-        """Replace `_code_endpoints`. Returns whether any has changed."""
+        """Set where members answered a join by invitation code. Returns whether any has changed."""
         moved = {curve for curve, _ in endpoints.items() ^ self._code_endpoints.items()}
         self._code_endpoints = endpoints
         for key in map(members.holder, moved):
@@ -144,13 +144,13 @@ class MemberEndpoints:
         self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
     ) -> tuple[Endpoint, ...]:
         """Remember where these WireGuard peers have answered. Returns the remembered endpoints if they have changed."""
-        before = self._worked
+        before = self._last_working
         for key in answered:
             endpoint, member = stats[key].endpoint, view.members.with_wireguard(key)
             endpoints = self._resolver.candidates(self._published_and_code(member), now) if member is not None else ()
-            if endpoint in endpoints and self._in_order(endpoints)[0] != endpoint:
-                self._worked = tuple(dict.fromkeys((endpoint, *self._worked)))[:MAX_REMEMBERED]
-        return self._worked if self._worked != before else ()
+            if endpoint in endpoints and self._by_preference(endpoints)[0] != endpoint:
+                self._last_working = tuple(dict.fromkeys((endpoint, *self._last_working)))[:MAX_REMEMBERED]
+        return self._last_working if self._last_working != before else ()
 
     def take_moved(self, view: View) -> set[NodeKey]:
         """The members that may have another endpoint than at the last call, for another reason than a new record."""
@@ -160,13 +160,13 @@ class MemberEndpoints:
 
     def choose(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
         """The endpoint for each of these members. Each choice is remembered."""
-        return [self._current(member, view, now) for member in members]
+        return [self._ensure_choice(member, view, now) for member in members]
 
-    def _current(self, member: Member, view: View, now: float) -> Endpoint | None:
+    def _ensure_choice(self, member: Member, view: View, now: float) -> Endpoint | None:
         key = member.key
         choice = self._choices.get(key)
         if choice is None or choice.published != member.direct_endpoints:
-            choice = self._choose(member, now)
+            choice = self._new_choice(member, now)
             self._store_choice(key, choice)
         if key in view.direct_candidates and key not in self._direct_choices:
             candidates = self.all_resolved(member, view, now)
@@ -174,7 +174,7 @@ class MemberEndpoints:
                 self._direct_choices[key] = candidates[0]
         return self._direct_choices.get(key, choice.endpoint)
 
-    def _choose(self, member: Member, now: float) -> _Choice:
+    def _new_choice(self, member: Member, now: float) -> _Choice:
         endpoints = outside_overlay(self._published_and_code(member), self._overlay)
         inherited = self._inherited.pop(member.certified.wireguard, None)
         if inherited is not None and endpoints:
@@ -189,7 +189,7 @@ class MemberEndpoints:
             if member.certified.wireguard in peers:
                 choice = self._choices.get(key)
                 if choice is None or choice.published != member.direct_endpoints or not choice.is_fixed:
-                    choice = self._choose(member, now)
+                    choice = self._new_choice(member, now)
                 chosen[key] = choice
         has_moved = False
         for key in changed_keys(self._choices, chosen):
@@ -207,9 +207,9 @@ class MemberEndpoints:
         return self._resolver.candidates(outside_overlay(member.record.wireguard, self._overlay), now)
 
     def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
-        return self._resolver.candidates(self._all(member, view, now), now)
+        return self._resolver.candidates(self._unresolved(member, view, now), now)
 
-    def _all(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
+    def _unresolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
         """All endpoints at which a member may be. Names are not resolved."""
         learned = (at for at in view.state_of(member.key).agreement.endpoints if self.may_use(member, at, now))
         published = () if member.key in view.direct_candidates else self._published_and_code(member)
@@ -228,8 +228,7 @@ class MemberEndpoints:
     def try_next(
         self, searches: Mapping[bytes, Search], relayed: Mapping[NodeKey, NodeKey], view: View, now: float
     ) -> list[bytes]:
-        """Choose the next endpoint for each of these peers. `relayed`: member → its relay. Returns the peers whose
-        tunnels have to be restarted."""
+        """Choose these peers' next endpoints, and return the tunnels to restart. `relayed`: member → its relay."""
         restarted = []
         for key, search in searches.items():
             member = view.members.with_wireguard(key)
@@ -245,9 +244,9 @@ class MemberEndpoints:
 
     def _try_next(self, member: Member, search: Search, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False once all have been tried."""
-        endpoints = () if view.waits_for(member) else self._all(member, view, now)
+        endpoints = () if view.waits_for(member) else self._unresolved(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
-        latest = self._current(member, view, now)
+        latest = self._ensure_choice(member, view, now)
         self._moved.add(member.key)
         candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
@@ -263,20 +262,20 @@ class MemberEndpoints:
         return tunnel_endpoints(self._code_endpoints.get(member.certified.curve), member.direct_endpoints)
 
     def _candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:
-        return self._in_order(self._resolver.candidates(endpoints, now), self.gossip_hosts)
+        return self._by_preference(self._resolver.candidates(endpoints, now), self.gossip_hosts)
 
-    def _in_order(self, endpoints: tuple[Endpoint, ...], gossip_hosts: Container[str] = ()) -> list[Endpoint]:
+    def _by_preference(self, endpoints: tuple[Endpoint, ...], gossip_hosts: Container[str] = ()) -> list[Endpoint]:
         """Sort the endpoints: first where WireGuard worked last, then those at `gossip_hosts`, then the others."""
         if len(endpoints) < 2:
             return list(endpoints)
-        ranks = {endpoint: rank for rank, endpoint in enumerate(self._worked)}
+        ranks = {endpoint: rank for rank, endpoint in enumerate(self._last_working)}
         return sorted(endpoints, key=lambda each: (ranks.get(each, MAX_REMEMBERED), each.host not in gossip_hosts))
 
     def silences(
         self, searches: Mapping[bytes, Search], relayed: Container[NodeKey], view: View
     ) -> dict[NodeKey, m.Silence]:
-        """These endpoint searches as reports for other actors. Relayed members and the local ports of tunnels over TCP
-        are left out, because they say nothing about the direct path."""
+        """Report these searches for tunnels that do not answer. Relayed members and the local ports of tunnels over
+        TCP are left out, because they say nothing about the direct path."""
         silences = {}
         for wireguard, search in searches.items():
             member = view.members.with_wireguard(wireguard)
@@ -288,15 +287,16 @@ class MemberEndpoints:
     def check_published(self, view: View) -> list[Problem]:
         """Check the changed records, and return a problem if members publish an endpoint inside the mesh."""
         members = view.members
-        for key in members.changed_since(self._checked):
-            self._inside.discard(key)
+        for key in members.changed_since(self._checked_members):
+            self._inside_overlay.discard(key)
             endpoints = members[key].direct_endpoints if key in members else ()
             if outside_overlay(endpoints, self._overlay) != endpoints:
-                self._inside.add(key)
-        self._checked = members
-        names = sorted(members[key].record.name for key in self._inside if key in self._choices)
+                self._inside_overlay.add(key)
+        self._checked_members = members
+        names = sorted(members[key].record.name for key in self._inside_overlay if key in self._choices)
         if not names:
             return []
-        who = ", ".join(names[:MAX_NAMED]) + (f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else "")
+        more = f" and {len(names) - MAX_LISTED} more" if len(names) > MAX_LISTED else ""
+        who = ", ".join(names[:MAX_LISTED]) + more
         message = f"{who}: the published endpoint is inside the mesh itself, so this node ignores it"
         return [ENDPOINT_INSIDE_MESH.problem(message)]

@@ -29,12 +29,12 @@ def table_for(route: Route, endpoints: Sequence[int]) -> Table:
 
 def sorted_ipv6_ints(endpoints: Iterable[Endpoint]) -> list[int]:
     """The IPv6 addresses among these endpoints, as sorted integers."""
-    return sorted(number for endpoint in endpoints if (number := _number(endpoint.host)) is not None)
+    return sorted(number for endpoint in endpoints if (number := _ipv6_int(endpoint.host)) is not None)
 
 
 def outside_overlay(endpoints: tuple[Endpoint, ...], overlay: IPv6Network) -> tuple[Endpoint, ...]:
     """The endpoints that are not inside the mesh itself. A member cannot be reached at an endpoint inside it."""
-    return tuple(each for each in endpoints if (at := _number(each.host)) is None or not _contains_any(overlay, [at]))
+    return tuple(each for each in endpoints if (at := _ipv6_int(each.host)) is None or not _contains_any(overlay, [at]))
 
 
 def _contains_any(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
@@ -43,7 +43,7 @@ def _contains_any(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
 
 
 @lru_cache(maxsize=MAX_CACHED_ADDRESSES)
-def _number(host: str) -> int | None:
+def _ipv6_int(host: str) -> int | None:
     """A literal IPv6 address as a number. None for anything else."""
     try:
         return int(IPv6Address(host.partition("%")[0]))

@@ -4,8 +4,8 @@ Every node derives the same relays from the members and their liveness. The firs
 its relay for as long as that peer is alive. Otherwise consistent hashing picks the relay (`Rings.preferred_peers`).
 
 So failover needs no negotiation. When a relay is pruned, `relays_of` returns the former standby on every node, and the
-client already has an open tunnel with it. `smeg/interface/handshakes.py` restarts the relayed tunnels, because the
-new relay does not know their sessions. `RelayChoice` then publishes the new relay, so the client does not flap back.
+client already has an open tunnel with it. `smeg/interface/handshakes.py` restarts the relayed tunnels, because the new
+relay does not know their sessions. `RelayChoice` then publishes the new relay, so the client does not flap back.
 
 A client also leaves a live relay whose tunnel does not answer. If it sends nothing itself, it learns that from the
 other members (`smeg/paths/agreements/silent_clients.py`).
@@ -61,22 +61,22 @@ def relays_of(
     client: Member,
     members: Members,
     pruned: AbstractSet[NodeKey],
-    unable: AbstractSet[NodeKey] | None = None,
+    not_relaying: AbstractSet[NodeKey] | None = None,
     avoided: AbstractSet[NodeKey] | None = None,
 ) -> ClientRelays | None:
     """The relays of a client. None while no peer is alive.
 
-    `unable`: members that relay for nobody. `avoided`: these, and members that relay only for clients whose records
-    list them. Both default to `pruned`: all live peers relay, as older versions assume.
+    `not_relaying`: members that relay for nobody. `avoided`: these, and members that relay only for clients whose
+    records list them. Both default to `pruned`: all live peers relay, as older versions assume.
     """
-    unable = pruned if unable is None else unable
+    not_relaying = pruned if not_relaying is None else not_relaying
     rings = members.rings
-    preferred_peers = rings.preferred_peers(client.key, unable if avoided is None else avoided)
+    preferred_peers = rings.preferred_peers(client.key, not_relaying if avoided is None else avoided)
     if not preferred_peers:
         return None
     via = client.record.via
     listed = [key for key in via if key not in pruned and rings.is_peer(key)]
-    keeps_listed_relay = bool(via) and via[0] in listed and via[0] not in unable
+    keeps_listed_relay = bool(via) and via[0] in listed and via[0] not in not_relaying
     relay = via[0] if keeps_listed_relay else preferred_peers[0]
     standby = next((key for key in preferred_peers if key != relay), None)
     return ClientRelays(relay, standby, frozenset(listed) - {relay})
@@ -88,26 +88,26 @@ class Relays:
     def __init__(
         self, members: Members, pruned: AbstractSet[NodeKey], down: AbstractSet[NodeKey] = frozenset()
     ) -> None:
-        """`down`: members whose daemon is down while their host is up. They cannot forward handshakes, so they relay
-        only if there is nobody else."""
+        """`down`: members whose host is up without its daemon. They forward no handshakes, so they are a last
+        resort."""
         self._members = members
         self._pruned = pruned
         self._down = down
-        self._with_all_daemons = Relays(members, pruned) if down else None
-        self._unable = pruned | down if down and self._leaves_peers(pruned | down) else pruned
-        avoided = self._unable | members.decrypting_relays if members.decrypting_relays else self._unable
-        self.avoided = avoided if self._leaves_peers(avoided) else self._unable
+        self._ignoring_down = Relays(members, pruned) if down else None
+        self._not_relaying = pruned | down if down and self._has_peer_besides(pruned | down) else pruned
+        avoided = self._not_relaying | members.decrypting_relays if members.decrypting_relays else self._not_relaying
+        self.avoided = avoided if self._has_peer_besides(avoided) else self._not_relaying
         """The members that relay for nobody, or only for clients whose records list them."""
-        self.lacks_usable_peer = not self._leaves_peers(avoided | down if down else avoided)
+        self.lacks_usable_peer = not self._has_peer_besides(avoided | down if down else avoided)
         """Whether every peer is dead, is down, or has to decrypt."""
 
-    def _leaves_peers(self, without: AbstractSet[NodeKey]) -> bool:
+    def _has_peer_besides(self, without: AbstractSet[NodeKey]) -> bool:
         return any(key not in without for key in self._members.rings.peers)
 
     def of(self, client: Member) -> ClientRelays | None:
         """The relays of a client. None while no peer is alive."""
-        found = relays_of(client, self._members, self._pruned, self._unable, self.avoided)
-        if found is None or self._with_all_daemons is None or (usual := self._with_all_daemons.of(client)) is None:
+        found = relays_of(client, self._members, self._pruned, self._not_relaying, self.avoided)
+        if found is None or self._ignoring_down is None or (usual := self._ignoring_down.of(client)) is None:
             return found
         return replace(found, restarting=(usual.all() - found.all()) & self._down)
 
@@ -123,7 +123,6 @@ class Relays:
         return own_relays is not None and own_relays.relay in decrypting
 
     def decrypted_members(self) -> frozenset[NodeKey]:
-        """All members whose packets relays decrypt."""
         return frozenset(filter(self.is_decrypted, self._members)) if self._members.decrypting_relays else frozenset()
 
 
@@ -140,12 +139,12 @@ class RelayChoice:
         """`relay` is the one that the last record listed."""
         self._own = own
         self.relay = relay
-        self._better: tuple[NodeKey, float] | None = None
+        self._pending_move: tuple[NodeKey, float] | None = None
         """A better peer than the relay, and when to move to it."""
         self._tried: frozenset[NodeKey] = frozenset()
         """Relays whose tunnels did not answer during the present search."""
         self._next_try_at: float | None = None
-        self._chosen: tuple[NodeKey, float] | None = None
+        self._relay_since: tuple[NodeKey, float] | None = None
         """The relay at the last update, and since when it has been the relay."""
 
     def update(
@@ -166,16 +165,16 @@ class RelayChoice:
         """
         best = next(iter(members.rings.preferred_peers(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
-            self._better = None
+            self._pending_move = None
             self._end_search()
             return
         if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
             self.relay = best
-        if self._chosen is None or self._chosen[0] != self.relay:
-            self._chosen = self.relay, schedule.now
+        if self._relay_since is None or self._relay_since[0] != self.relay:
+            self._relay_since = self.relay, schedule.now
         if self.relay in silent | unfit:
-            self._better = None
-            if lag and not schedule.is_due(self._chosen[1] + relay_move_delay(lag)):
+            self._pending_move = None
+            if lag and not schedule.is_due(self._relay_since[1] + relay_move_delay(lag)):
                 return
             # An unfit relay is still better than a silent one.
             answering = self._neighbours(members, pruned) - silent
@@ -186,16 +185,16 @@ class RelayChoice:
             return
         self._end_search()
         if best == self.relay or best in silent | unfit:
-            self._better = None
+            self._pending_move = None
         else:
             self._return_to(best, schedule)
 
     def _return_to(self, best: NodeKey, schedule: Schedule) -> None:
-        if self._better is None or self._better[0] != best:
-            self._better = best, schedule.now + RETURN_AFTER
-        if schedule.is_due(self._better[1]):
+        if self._pending_move is None or self._pending_move[0] != best:
+            self._pending_move = best, schedule.now + RETURN_AFTER
+        if schedule.is_due(self._pending_move[1]):
             self.relay = best
-            self._better = None
+            self._pending_move = None
 
     def _neighbours(self, members: Members, pruned: frozenset[NodeKey]) -> frozenset[NodeKey]:
         """The peers with which this client has a tunnel."""
@@ -224,8 +223,8 @@ class RelayChoice:
         self._tried = frozenset()
         self._next_try_at = None
 
-    def via(self, exits: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
-        """The peers that the record should list: the relay, then `exits`, the next hops of the routes in use."""
+    def via(self, route_hops: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
+        """The peers that the record should list: the relay, then the next hops of the routes in use."""
         if self.relay is None:
             return ()
-        return (self.relay, *sorted({*exits} - {self.relay, self._own}))[:MAX_VIA]
+        return (self.relay, *sorted({*route_hops} - {self.relay, self._own}))[:MAX_VIA]

@@ -8,22 +8,22 @@ from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.path_state import LOCALHOST, NO_AGREEMENT, PathState
 
 
-def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsPolled) -> dict[NodeKey, PathState]:
+def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, poll: m.TunnelsPolled) -> dict[NodeKey, PathState]:
     """Members on a working default path are left out."""
-    keys = {*paths.agreements, *tcp.all(), *seen.silent, *seen.silent_through_relay, *seen.roamed_relays}
+    keys = {*paths.agreements, *tcp.all(), *poll.silent, *poll.silent_through_relay, *poll.roamed_relays}
     return {
         key: PathState(
             paths.agreements.get(key, NO_AGREEMENT),
-            _local(tcp.initiated.get(key)),
-            _local(tcp.accepted.get(key)),
-            seen.silent.get(key),
-            key in seen.silent_through_relay,
-            seen.roamed_relays.get(key),
-            seen.diagnoses.get(key),
+            _local_endpoint(tcp.initiated.get(key)),
+            _local_endpoint(tcp.accepted.get(key)),
+            poll.silent.get(key),
+            key in poll.silent_through_relay,
+            poll.roamed_relays.get(key),
+            poll.diagnoses.get(key),
         )
         for key in sorted(keys)
     }
 
 
-def _local(port: int | None) -> Endpoint | None:
+def _local_endpoint(port: int | None) -> Endpoint | None:
     return None if port is None else Endpoint(LOCALHOST, port)

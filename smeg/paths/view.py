@@ -39,7 +39,7 @@ class View(Struct, frozen=True, dict=True):
     """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
     the Host actor makes the routes."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
-    """The same for the IPv4 address of each other member."""
+    """The IPv4 address of each other member, as a mapped IPv6 prefix."""
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
     """The IPv4 addresses of devices, by their IPv6 addresses. Both take the same tunnel."""
     states: Mapping[NodeKey, PathState] = field(default_factory=dict)
@@ -92,7 +92,7 @@ class View(Struct, frozen=True, dict=True):
 
     @cached_property
     def paths(self) -> DerivedPaths:
-        """This node has to be a member."""
+        """The next hops to the members. This node has to be a member."""
         own = self.members[self.own]
         return DerivedPaths(
             own, self.members, self.pruned, self.agreed_hops, self.direct_candidates, self.silent_peers, self.down

@@ -26,20 +26,19 @@ ROUTED = ""
 
 class LocalAddresses:
     def __init__(self, sources_for: Callable[[Endpoint], Iterable[str]] = lambda _: ()) -> None:
-        """`sources_for` lists the addresses of this host that can send to an endpoint, the routed one first."""
+        """`sources_for` lists the addresses of this host that can send to an endpoint, the default one first."""
         self._sources_for = sources_for
         self._by_endpoint: dict[tuple[str, int], tuple[str, ...]] = {}
         """The addresses at which each endpoint's packets have arrived, the latest first. Tuples hash faster than
         endpoints, and each relayed packet needs two lookups."""
         self._by_host: dict[str, tuple[str]] = {}
         """The latest address for each host. It stays right when a NAT changes the port."""
-        self._trim_above = MAX_NON_MEMBERS
+        self._trim_threshold = MAX_NON_MEMBERS
         self.changes = 0
         """Grows whenever the packets of a host arrive at another address than before."""
 
     def arrived(self, source: Endpoint, local: str, in_session: bool) -> None:
-        """Note that a packet has arrived at `local`. Earlier addresses stay unless it is `in_session`: it may be a
-        probe."""
+        """Note that a packet has arrived at `local`. Only a packet `in_session` replaces the earlier addresses."""
         key = source.host, source.port
         known = self._by_endpoint.get(key, ())
         if known == (local,):
@@ -50,7 +49,7 @@ class LocalAddresses:
         self._by_host[source.host] = (local,)
 
     def latest(self, to: Endpoint) -> str:
-        """The source address for data."""
+        """The source address for data packets: where the receiver's last packet arrived."""
         return (self._by_endpoint.get((to.host, to.port)) or self._by_host.get(to.host) or (ROUTED,))[0]
 
     def candidates(self, to: Endpoint) -> Sequence[str]:
@@ -59,13 +58,13 @@ class LocalAddresses:
         return known or tuple(islice(self._sources_for(to), MAX_CANDIDATES)) or (ROUTED,)
 
     def for_own_packet(self, to: Endpoint) -> Sequence[str]:
-        """The source addresses for this node's own packets. The routed one is included, as this host may have moved."""
+        """The source addresses for this node's own packets. They include the default, as this host may have moved."""
         latest = self.latest(to)
         return (latest,) if latest == ROUTED or latest in islice(self._sources_for(to), 1) else (latest, ROUTED)
 
     def trim(self, is_member: Callable[[Endpoint], bool]) -> None:
         """Forget the endpoints of non-members if there are too many."""
-        if len(self._by_endpoint) > self._trim_above:
+        if len(self._by_endpoint) > self._trim_threshold:
             self._by_endpoint = {key: known for key, known in self._by_endpoint.items() if is_member(Endpoint(*key))}
             self._by_host = {host: self._by_host[host] for host, _ in self._by_endpoint}
-            self._trim_above = len(self._by_endpoint) + MAX_NON_MEMBERS
+            self._trim_threshold = len(self._by_endpoint) + MAX_NON_MEMBERS

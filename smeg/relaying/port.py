@@ -24,14 +24,14 @@ class WireGuardPort(Protocol):
     opened: bool
     """Whether this process may use the port."""
     local_addresses: LocalAddresses
-    """`received` notes here at which address each packet has arrived."""
+    """The local address at which each sender's packets arrive. `received` updates it."""
 
     @property
     def descriptors(self) -> tuple[int, ...]:
         """The descriptors that become readable when packets have arrived."""
 
     def receive_sessions(self, sessions: Collection[int]) -> None:
-        """Receive the data packets with these receiver indexes, too."""
+        """Make the socket filter pass the data packets with these WireGuard receiver indexes."""
 
     def offload(self, flows: Collection[Flow]) -> None:
         """Have the kernel forward these flows, as far as it can. Returns at once. Packets that the kernel does not
@@ -48,9 +48,9 @@ class WireGuardPort(Protocol):
         """Remove all offloaded flows from the kernel. Only `close` may follow."""
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
-        """The packets that have arrived, each with its source."""
+        """Read the waiting packets, each with its source."""
 
     def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
-        """Send a packet from the address `local`, or from the routed address if this host has lost that one."""
+        """Send a packet from the address `local`, or from the default source address if this host has lost `local`."""
 
     def close(self) -> None: ...

@@ -45,29 +45,29 @@ class SharedPort:
         self,
         own: bytes,
         probes: Probes,
-        watch: Callable[[tuple[int, ...]], None],
+        set_descriptors: Callable[[tuple[int, ...]], None],
         read_stats: Callable[[], Mapping[bytes, PeerStats]],
         clock: Callable[[], float],
     ) -> None:
         """`own`: the public key of the interface. `clock` gives monotonic seconds."""
         self._table = RelayTable(own)
         self._probes = probes
-        self._watch = watch
+        self._set_descriptors = set_descriptors
         self._read_stats = read_stats
         self._clock = clock
         self._port: WireGuardPort | None = None
         self._relayed: frozenset[bytes] = frozenset()
-        self._refreshed_at = -inf
-        self._refresh_seconds = 0.0
-        self._sessions: frozenset[int] = frozenset()
+        self._endpoints_read_at = -inf
+        self._read_seconds = 0.0
+        self._filtered_indexes: frozenset[int] = frozenset()
         """The receiver indexes of the sessions whose data packets the port receives."""
         self._flows: frozenset[Flow] = frozenset()
         """The flows that the kernel forwards."""
         self._offload_at = inf
         self._offloaded_at = -inf
-        self._moves_end_at: deque[float] = deque()
+        self._session_ends_at: deque[float] = deque()
         """When the sessions of each pair that has moved to a direct path end."""
-        self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_OWN_RESPONSES)
+        self._own_responses: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_OWN_RESPONSES)
         self._awaited_initiations: frozenset[bytes] = frozenset()
         self.arrived_initiations: set[bytes] = set()
         """The awaited sender indexes with which a handshake has arrived."""
@@ -97,14 +97,14 @@ class SharedPort:
         if self._flows:
             self._table.set_endpoints(self._read_stats(), (), self._clock())
             self._table.resume(self._flows, self._clock())
-        self._sessions = frozenset()
+        self._filtered_indexes = frozenset()
         self._update_filter(port, self._clock())
-        self._watch(port.descriptors)
+        self._set_descriptors(port.descriptors)
 
     def set_relayed(self, relayed: Collection[bytes]) -> None:
         """Set the WireGuard peers that this node itself reaches through other relays."""
         self._relayed = frozenset(relayed)
-        self._refreshed_at = -inf
+        self._endpoints_read_at = -inf
 
     def await_initiations(self, indexes: frozenset[bytes]) -> None:
         """Look for the handshakes with these sender indexes, and for no others."""
@@ -117,8 +117,8 @@ class SharedPort:
         port = self._port
         if port is None:
             return False
-        local = port.local_addresses
-        answered_before, changes_before = len(self._probes.answered), (self._table.flow_changes, local.changes)
+        addresses = port.local_addresses
+        answered_before, changes_before = len(self._probes.answered), (self._table.flow_changes, addresses.changes)
         responses: list[tuple[bytes, Endpoint]] = []
         has_handshake = False
         for source, packet in _newest_initiations_first(list(port.received())):
@@ -130,16 +130,16 @@ class SharedPort:
             elif packet[:4] == RESPONSE:
                 responses.append((packet, endpoint))
             elif packet[:4] == DATA:
-                port.send(packet, endpoint, local.latest(endpoint))
+                port.send(packet, endpoint, addresses.latest(endpoint))
             else:
                 _send_from_candidates(port, packet, endpoint)
         if responses:
             self._update_filter(port, now)
         for packet, endpoint in responses:
             _send_from_candidates(port, packet, endpoint)
-        if (self._table.flow_changes, local.changes) != changes_before:
+        if (self._table.flow_changes, addresses.changes) != changes_before:
             self._offload_at = min(self._offload_at, now)
-        local.trim(self._table.knows)
+        addresses.trim(self._table.knows)
         return has_handshake or len(self._probes.answered) > answered_before
 
     def _route(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
@@ -147,29 +147,29 @@ class SharedPort:
         if kind == INITIATION and packet[4:8] in self._awaited_initiations:
             self.arrived_initiations.add(packet[4:8])
         # A host that relays nothing needs no endpoints for its own handshakes.
-        if self._sessions or not self._table.is_for_this_host(packet):
+        if self._filtered_indexes or not self._table.is_for_this_host(packet):
             if not self._table.knows(source):
                 self._refresh_endpoints(port, REFRESH_FOR_UNKNOWN_SOURCE, now)
             elif kind != DATA:
                 self._refresh_endpoints(port, REFRESH_FOR_HANDSHAKE, now)
         endpoint = self._table.route(packet, source, now)
         if endpoint is None and kind in (RESPONSE, COOKIE):
-            self._answers.append((source, packet))
+            self._own_responses.append((source, packet))
         return endpoint
 
     def _refresh_endpoints(self, port: WireGuardPort, max_age: float, now: float) -> None:
-        if now - self._refreshed_at >= max(max_age, REFRESH_PAUSE_FACTOR * self._refresh_seconds):
+        if now - self._endpoints_read_at >= max(max_age, REFRESH_PAUSE_FACTOR * self._read_seconds):
             began = self._clock()
             self._table.set_endpoints(self._read_stats(), self._relayed, now)
-            self._refreshed_at, self._refresh_seconds = now, self._clock() - began
+            self._endpoints_read_at, self._read_seconds = now, self._clock() - began
             if self._flows:
                 self._offload(port, now)
 
     def act(self, schedule: Schedule) -> None:
         if self._port is None:
             return
-        if self._moves_end_at and schedule.is_due(self._moves_end_at[0]):
-            self._moves_end_at.popleft()
+        if self._session_ends_at and schedule.is_due(self._session_ends_at[0]):
+            self._session_ends_at.popleft()
             self._table.expire(schedule.now)
             self._update_filter(self._port, schedule.now)
             if self._flows:
@@ -188,19 +188,19 @@ class SharedPort:
     def _update_filter(self, port: WireGuardPort, now: float) -> None:
         """Extend the socket filter to new sessions, before their responses are forwarded and data can follow."""
         sessions = self._table.receiver_indexes()
-        if sessions != self._sessions:
+        if sessions != self._filtered_indexes:
             self._offload_at = min(self._offload_at, self._table.next_offload(now))
-            self._sessions = sessions
+            self._filtered_indexes = sessions
             port.receive_sessions(sessions)
 
     def end_sessions(self, one: bytes, other: bytes, now: float) -> None:
         """These two members have agreed on a direct path. Stop relaying their packets after `MOVE_GRACE`."""
         self._table.end(one, other, now + MOVE_GRACE)
-        self._moves_end_at.append(now + MOVE_GRACE)
+        self._session_ends_at.append(now + MOVE_GRACE)
 
     def take_answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to this node's own handshakes since the last call, each with its source."""
-        return [self._answers.popleft() for _ in range(len(self._answers))]
+        return [self._own_responses.popleft() for _ in range(len(self._own_responses))]
 
     def send(self, packet: bytes, to: Endpoint) -> None:
         if self._port is not None:
@@ -208,7 +208,7 @@ class SharedPort:
                 self._port.send(packet, to, address)
 
     def stop_relaying(self) -> None:
-        """Close the port, and remove the rules from the kernel."""
+        """Close the port, and remove the offloaded flows from the kernel."""
         if self._port is not None:
             self._port.forget()
         self._close_port()
@@ -221,7 +221,7 @@ class SharedPort:
 
     def _close_port(self) -> None:
         if self._port is not None:
-            self._watch(())
+            self._set_descriptors(())
             self._port.close()
         self._port = None
 

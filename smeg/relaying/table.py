@@ -1,10 +1,10 @@
 """Routes the packets of WireGuard tunnels between other members by their headers, without being able to read them.
 
 A handshake initiation identifies its receiver by `mac1`, which is keyed with the receiver's public key. All other
-packets carry a receiver index (here: *session number*) from the handshake. So a relay needs no session keys and no
+packets carry a receiver index from the handshake. So a relay needs no session keys and no
 signalling. It learns the endpoints of its *neighbours*, the members that it reaches directly, from its own tunnels.
 
-A session number counts only between the two ends whose handshake this relay has forwarded in both directions. It leads
+A receiver index counts only between the two ends whose handshake this relay has forwarded in both directions. It leads
 to a member, not to an endpoint, because endpoints change.
 
 Source: the WireGuard paper (Donenfeld, 2017), section 5.4.
@@ -32,8 +32,7 @@ _LABEL_MAC1 = b"mac1----"
 RESPONSE_TIMEOUT = 5.0
 """Seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
 CROSSING_WINDOW = 1.0
-"""Seconds for which an initiation blocks one in the opposite direction, because two handshakes that cross cancel each
-other."""
+"""Seconds for which an initiation blocks one in the opposite direction, as crossing handshakes cancel each other."""
 FORMER_RELAY_GRACE = 10.0
 """Seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
 MOVE_GRACE = 2.0
@@ -65,7 +64,7 @@ class Flow(Struct, frozen=True):
 
     source: Endpoint
     session: int
-    """The number by which the receiver knows the session: octets 4 to 8 of each packet, little-endian."""
+    """The receiver index: octets 4 to 8 of each packet, little-endian."""
     to: Endpoint
     packet_bytes: int = 0
     """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
@@ -73,7 +72,7 @@ class Flow(Struct, frozen=True):
     """The address of this host from which the packets leave."""
 
 
-class _Run(Struct):
+class _PacketRun(Struct):
     """A run of large packets from one neighbour that have the same receiver and size."""
 
     to: bytes
@@ -94,7 +93,7 @@ class _Initiation(Struct):
 
 
 class _Session(Struct):
-    """Data packets with one number from one neighbour."""
+    """Data packets with one receiver index from one neighbour."""
 
     to: bytes
     """The neighbour that gets them."""
@@ -106,30 +105,28 @@ class _Session(Struct):
 
 
 class RelayTable:
-    """The sessions that one interface relays. Members are identified by their WireGuard keys. Times are monotonic
-    seconds."""
+    """The sessions that one interface relays, by the members' WireGuard keys. Times are monotonic seconds."""
 
     def __init__(self, own: bytes) -> None:
         """`own`: the public key of the interface."""
-        self._own = mac_key(own)
-        self._macs: dict[bytes, bytes] = {}
+        self._own_mac1_key = mac_key(own)
+        self._mac1_keys: dict[bytes, bytes] = {}
         """The key of `mac1` in packets to each member. The members of the latest handshakes are last."""
         self._direct: dict[bytes, Endpoint] = {}
         self._endpoints: dict[bytes, Endpoint] = {}
         """The endpoint of each neighbour."""
-        self._former: dict[bytes, tuple[Endpoint, float]] = {}
+        self._former_neighbours: dict[bytes, tuple[Endpoint, float]] = {}
         """Members that were neighbours recently: their endpoints, and until when they count."""
         self._neighbours: dict[Endpoint, bytes] = {}
         self._next_hops: dict[bytes, bytes] = {}
         """Member → the neighbour that gets the packets to it."""
         self._initiations: dict[tuple[bytes, bytes], _Initiation] = {}
-        """The handshakes that were not answered yet, by the neighbour that got the initiation, and the session
-        number."""
+        """The unanswered handshakes, by the neighbour that got the initiation and by its sender index."""
         self._sessions: dict[tuple[bytes, bytes], _Session] = {}
-        """By the neighbour that sends, and the session number."""
-        self._transfers: dict[bytes, _Run] = {}
+        """By the neighbour that sends, and the receiver index."""
+        self._bulk_transfers: dict[bytes, _PacketRun] = {}
         """The last transfer of each neighbour."""
-        self._runs: dict[bytes, _Run] = {}
+        self._large_packet_runs: dict[bytes, _PacketRun] = {}
         """The packets of each neighbour that may become its next transfer."""
         self._expired_at = -inf
         self.flow_changes = 0
@@ -140,14 +137,16 @@ class RelayTable:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
         relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
         gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}
-        self._former = {key: former for key, former in self._former.items() if key in relayed and now < former[1]}
-        self._former |= {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
+        self._former_neighbours = {
+            key: former for key, former in self._former_neighbours.items() if key in relayed and now < former[1]
+        }
+        self._former_neighbours |= {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
         self._direct = {
             key: tunnel.endpoint
             for key, tunnel in tunnels.items()
             if tunnel.endpoint is not None and key not in relayed
         }
-        self._endpoints = {key: address for key, (address, _) in self._former.items()} | self._direct
+        self._endpoints = {key: address for key, (address, _) in self._former_neighbours.items()} | self._direct
         self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()}
         self._next_hops = {key: key for key in self._direct}
         for key in relayed:
@@ -155,8 +154,8 @@ class RelayTable:
             neighbour = self._neighbours.get(endpoint) if endpoint is not None else None
             if neighbour is not None:
                 self._next_hops[key] = neighbour
-        new = {key: mac_key(key) for key in self._next_hops if key not in self._macs}
-        self._macs = new | {key: mac for key, mac in self._macs.items() if key in self._next_hops}
+        new = {key: mac_key(key) for key in self._next_hops if key not in self._mac1_keys}
+        self._mac1_keys = new | {key: mac for key, mac in self._mac1_keys.items() if key in self._next_hops}
 
     def knows(self, source: Endpoint) -> bool:
         """Whether a neighbour has this endpoint."""
@@ -164,11 +163,10 @@ class RelayTable:
 
     def is_for_this_host(self, handshake: bytes) -> bool:
         """Whether an initiation or a response is addressed to this host. Both end with `mac1` and `mac2`."""
-        return mac1(handshake[:-32], self._own) == handshake[-32:-16]
+        return mac1(handshake[:-32], self._own_mac1_key) == handshake[-32:-16]
 
     def route(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
-        """Track a packet, and return the endpoint to forward it to. None if it is for this host's own WireGuard, or if
-        one of its ends is not a member."""
+        """Track a packet, and return where to forward it. None if it is for this host, or not between members."""
         sender, kind = self._neighbours.get(source), packet[:4]
         if sender is None:
             return None
@@ -202,22 +200,22 @@ class RelayTable:
                 session.offload_at = min(session.offload_at, now)
 
     def _track_transfer(self, sender: bytes, to: bytes, size: int, now: float) -> None:
-        transfer, run = self._transfers.get(sender), self._runs.get(sender)
+        transfer, run = self._bulk_transfers.get(sender), self._large_packet_runs.get(sender)
         if transfer is not None and transfer.to == to and transfer.packet_bytes == size:
             transfer.last_at = now
             return
         if run is None or run.to != to or run.packet_bytes != size:
-            run = self._runs[sender] = _Run(to, size)
+            run = self._large_packet_runs[sender] = _PacketRun(to, size)
         run.count += 1
         run.last_at = now
         if run.count >= TRANSFER_PACKETS and (transfer is None or now >= transfer.last_at + TRANSFER_PAUSE_SECONDS):
-            self._transfers[sender] = self._runs.pop(sender)
+            self._bulk_transfers[sender] = self._large_packet_runs.pop(sender)
             self.flow_changes += 1
 
     def _route_initiation(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         if self.is_for_this_host(packet) or not self._rate_limits.take(sender, now):
             return None
-        member = self._receiver(packet)
+        member = self._find_receiver(packet)
         if member is None:
             return None
         self._mark_recent(sender)
@@ -225,7 +223,7 @@ class RelayTable:
             self.expire(now)
         neighbour = self._next_hops[member]
         request = neighbour, packet[4:8]
-        # A packet that comes again is in a loop of relays that disagree about the path. A copied number would end
+        # A packet that comes again is in a loop of relays that disagree about the path. A copied index would end
         # the session or the initiation that has it.
         if (
             neighbour == sender
@@ -237,18 +235,18 @@ class RelayTable:
         self._initiations[request] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
         return self._endpoints.get(neighbour)
 
-    def _receiver(self, packet: bytes) -> bytes | None:
+    def _find_receiver(self, packet: bytes) -> bytes | None:
         """The member to which an initiation or a response is addressed. This takes one hash for each member that is
         tried, so recent ones come first: retries, renewals and popular hosts then cost few hashes."""
         signed, mac = packet[:-32], packet[-32:-16]
-        member = next((member for member, key in reversed(self._macs.items()) if mac1(signed, key) == mac), None)
+        member = next((member for member, key in reversed(self._mac1_keys.items()) if mac1(signed, key) == mac), None)
         if member is not None:
             self._mark_recent(member)
         return member
 
     def _mark_recent(self, member: bytes) -> None:
-        if member in self._macs:
-            self._macs[member] = self._macs.pop(member)
+        if member in self._mac1_keys:
+            self._mac1_keys[member] = self._mac1_keys.pop(member)
 
     def _crosses(self, member: bytes, sender: bytes, now: float) -> bool:
         """Whether `member` has just sent an initiation to the sender itself."""
@@ -260,20 +258,20 @@ class RelayTable:
         )
 
     def _route_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
-        number, request = packet[4:8], (sender, packet[8:12])
+        index, request = packet[4:8], (sender, packet[8:12])
         initiation = self._initiations.get(request)
-        if initiation is None or (initiation.neighbour, number) in self._sessions:
+        if initiation is None or (initiation.neighbour, index) in self._sessions:
             return None
         del self._initiations[request]
         for earlier in self._initiations.values():
             if (earlier.member, earlier.neighbour) == (initiation.member, initiation.neighbour):
                 earlier.blocks_until = now
         # The neighbour may be another relay. Only the response shows which member has started the handshake.
-        ends = frozenset({initiation.member, self._receiver(packet) or initiation.neighbour})
+        ends = frozenset({initiation.member, self._find_receiver(packet) or initiation.neighbour})
         is_renewal = any(each.ends == ends and each.offload_at <= now for each in self._sessions.values())
         times = now + RELAYED_SESSION_LIFETIME, now + (RENEWAL_OFFLOAD_AFTER if is_renewal else inf)
         self._sessions[request] = _Session(initiation.neighbour, ends, *times)
-        self._sessions[initiation.neighbour, number] = _Session(sender, ends, *times)
+        self._sessions[initiation.neighbour, index] = _Session(sender, ends, *times)
         return self._endpoints.get(initiation.neighbour)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:
@@ -281,16 +279,16 @@ class RelayTable:
         for flow in flows:
             sender, to = (self._neighbours.get(endpoint) for endpoint in (flow.source, flow.to))
             if sender is not None and to is not None:
-                number = flow.session.to_bytes(4, "little")
-                self._sessions[sender, number] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
+                index = flow.session.to_bytes(4, "little")
+                self._sessions[sender, index] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
 
     def expire(self, now: float) -> None:
         """Forget the sessions and initiations whose time is over."""
         self._expired_at = now
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
         senders = {sender for sender, _ in self._sessions}
-        self._runs = {sender: run for sender, run in self._runs.items() if sender in senders}
-        self._transfers = {sender: each for sender, each in self._transfers.items() if sender in senders}
+        self._large_packet_runs = {sender: run for sender, run in self._large_packet_runs.items() if sender in senders}
+        self._bulk_transfers = {sender: each for sender, each in self._bulk_transfers.items() if sender in senders}
         self._initiations = {
             key: initiation for key, initiation in self._initiations.items() if now < initiation.at + RESPONSE_TIMEOUT
         }
@@ -303,8 +301,8 @@ class RelayTable:
                 session.until = min(session.until, at)
 
     def receiver_indexes(self) -> frozenset[int]:
-        """The numbers of all sessions."""
-        return frozenset(int.from_bytes(number, "little") for _, number in self._sessions)
+        """The receiver indexes of all sessions."""
+        return frozenset(int.from_bytes(index, "little") for _, index in self._sessions)
 
     def next_offload(self, now: float) -> float:
         """When `flows` next gains a session by its age."""
@@ -313,12 +311,12 @@ class RelayTable:
     def flows(self, now: float = inf) -> list[Flow]:
         """The sessions for the kernel at this time, between neighbours whose endpoints are known."""
         flows = []
-        for (sender, number), session in self._sessions.items():
+        for (sender, index), session in self._sessions.items():
             source, to = self._endpoints.get(sender), self._endpoints.get(session.to)
-            transfer = self._transfers.get(sender)
+            transfer = self._bulk_transfers.get(sender)
             size = transfer.packet_bytes if transfer is not None and transfer.to == session.to else 0
             if source is not None and to is not None and session.offload_at <= now:
-                flows.append(Flow(source, int.from_bytes(number, "little"), to, size))
+                flows.append(Flow(source, int.from_bytes(index, "little"), to, size))
         return flows
 
 

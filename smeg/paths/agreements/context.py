@@ -1,51 +1,43 @@
-"""Holds the state that all parts of path negotiation share, and routes their messages to other members.
+"""Keeps what other actors have reported about the members and their tunnels, for all parts of path negotiation.
 
-A tunnel is *silent* while it does not answer. A *detour* is a path between two peers through a third one.
+A tunnel is *silent* while it does not answer. A *detour* is a relayed path between two peers through a third one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4
-from smeg.documents.keys import NodeKey, Secret
+from smeg.documents.keys import NodeKey
 from smeg.model.membership.members import Members
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.paths.agreements.path_messages import FOLLOW_UPS, NOT_ABOUT_PATHS, Kind, PathMessage, on_local_networks, write
-from smeg.paths.agreements.sequence_numbers import SequenceNumbers
+from smeg.paths.agreements.path_messages import on_local_networks
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE
 from smeg.paths.evidence.path_mtu import MIN_MTU
 from smeg.paths.relays import ClientRelays, Relays
-from smeg.schedule import Schedule
-
-CONNECTED_FOR = 10.0
-"""Seconds after a client's message for which follow-up messages to that client go through its relay only."""
 
 
 class PathContext:
-    def __init__(self, mesh: str, own: NodeKey, identity: Secret, wall: Callable[[], int]) -> None:
+    def __init__(self, mesh: str, own: NodeKey) -> None:
         self.mesh = mesh
         self.own = own
-        self._identity = identity
-        self.numbers = SequenceNumbers(wall)
         self.members = Members()
         self.margin = TimeoutMargin[NodeKey]()
+        """The seconds to add to timeouts because of slow links and lagging peers."""
         self.pruned: frozenset[NodeKey] = frozenset()
         self.offline: frozenset[NodeKey] = frozenset()
-        """Members from which no gossip is expected, including the pruned ones."""
-        self.down: frozenset[NodeKey] = frozenset()
+        """Members without gossip: pruned, with their daemon down, or (on a client) its peers that have timed out."""
+        self.daemon_down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down while their host is up."""
-        self.relays = Relays(self.members, self.pruned, self.down)
-        self._returned_at: dict[NodeKey, float] = {}
+        self.relays = Relays(self.members, self.pruned, self.daemon_down)
+        self._grace_began_at: dict[NodeKey, float] = {}
         """The start of each tunnel's grace period (`grant_grace`), while that is recent or the tunnel is silent."""
-        self._connected_to_relay: dict[NodeKey, float] = {}
-        """The clients that have just sent a message through their relays, and until when that counts."""
         self.silent: Mapping[NodeKey, m.Silence] = {}
         self.silent_through_relay: frozenset[NodeKey] = frozenset()
         self.direct_works: frozenset[NodeKey] = frozenset()
@@ -56,7 +48,7 @@ class PathContext:
         """Peers whose tunnel does not answer → the peer that relays to them."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
-        self.agreed: AbstractSet[NodeKey] = frozenset()
+        self.with_agreed_path: AbstractSet[NodeKey] = frozenset()
         """Members with which a relay or a direct path was agreed on."""
         self.tcp: m.TcpTunnels = m.TcpTunnels(mesh)
         """The members whose packets go over TCP."""
@@ -64,17 +56,17 @@ class PathContext:
         """The members among them that UDP would reach again."""
         self.small_packets_only: frozenset[NodeKey] = frozenset()
         """The members to which only small packets get through."""
-        self._hears_nobody = False
+        self.is_isolated = False
         self.udp_blocked = False
         """Whether no member answers by UDP. Then a tunnel that is not reported as silent is only idle."""
-        self.has_dialled_only_localhost = False
+        self.gossips_only_via_localhost = False
         """Whether this node has reached its mesh only through a forwarded port, as after `smeg-cli add`."""
 
     def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
                 self.members = message.members
-                self.relays = Relays(self.members, self.pruned, self.down)
+                self.relays = Relays(self.members, self.pruned, self.daemon_down)
             case m.RttsMeasured():
                 self.margin.set_rtts(message.members, message.least)
             case m.PeerLagChanged():
@@ -82,8 +74,8 @@ class PathContext:
             case m.LivenessChanged():
                 self.pruned = message.pruned
                 self.offline = message.offline
-                self.down = message.down
-                self.relays = Relays(self.members, self.pruned, self.down)
+                self.daemon_down = message.down
+                self.relays = Relays(self.members, self.pruned, self.daemon_down)
             case m.TunnelsPolled():
                 self.silent = message.silent
                 self.silent_through_relay = message.silent_through_relay
@@ -96,30 +88,31 @@ class PathContext:
             case m.PathsMeasured():
                 self.small_packets_only = frozenset(key for key, path in message.paths.items() if path.size < MIN_MTU)
             case m.HostsReached():
-                self.has_dialled_only_localhost = message.hosts == {LOCALHOST}
+                self.gossips_only_via_localhost = message.hosts == {LOCALHOST}
             case m.IsolationChanged():
-                self._hears_nobody = message.hears_nobody
+                self.is_isolated = message.hears_nobody
             case m.TcpTunnels():
                 self.tcp = message
 
     def grant_grace(self, members: Iterable[NodeKey], now: float) -> None:
         """Discount the silence of these tunnels until now, because a daemon is back or an address has changed."""
-        returns = self._returned_at | dict.fromkeys(members, now)
-        self._returned_at = {key: at for key, at in returns.items() if key in self.silent or now < at + RETURN_GRACE}
+        returns = self._grace_began_at | dict.fromkeys(members, now)
+        self._grace_began_at = {key: at for key, at in returns.items() if key in self.silent or now < at + RETURN_GRACE}
 
     def silent_since(self, key: NodeKey) -> float:
         """Since when a tunnel has been silent although the member's daemon runs."""
         since = self.silent[key].since
-        return max(since, self._returned_at.get(key, since))
+        return max(since, self._grace_began_at.get(key, since))
 
-    def may_ask(self, key: NodeKey, schedule: Schedule) -> bool:
-        """Whether a silent tunnel is a reason to ask this member for another path. It is not while the member's daemon
-        is down or just back, because the request would arrive when the tunnel works again."""
-        returned_at = self._returned_at.get(key)
-        if returned_at is not None and schedule.now < returned_at + RETURN_GRACE:
-            schedule.wake_at(returned_at + RETURN_GRACE)
-            return False
-        return key not in self.down
+    def grace_ends_at(self, key: NodeKey, now: float) -> float | None:
+        """The end of a tunnel's running grace period. None if it has none."""
+        began_at = self._grace_began_at.get(key)
+        return began_at + RETURN_GRACE if began_at is not None and now < began_at + RETURN_GRACE else None
+
+    def may_ask(self, key: NodeKey, now: float) -> bool:
+        """Whether to ask a silent member for another path. While its daemon is down or just back, the tunnel is
+        likely to work again before the request arrives."""
+        return self.grace_ends_at(key, now) is None and key not in self.daemon_down
 
     def is_live_peer(self, key: NodeKey) -> bool:
         return key != self.own and key not in self.pruned and self.members.rings.is_peer(key)
@@ -174,8 +167,8 @@ class PathContext:
         return member is not None and bool(on_local_networks(member.record.gossip, self.own_endpoints))
 
     def is_own_port_forwarded_to_peer(self) -> bool:
-        """Whether all peers that can be dialled are in this node's private network, and the router seems to forward
-        the number of this node's WireGuard port to one of these peers."""
+        """Whether this node seems to share a NAT router with all diallable peers, and one of them publishes a public
+        endpoint with the same port number as this node's WireGuard. The router then forwards that port to the peer."""
         own_ports = {endpoint.port for endpoint in self.own_endpoints}
         is_forwarded = False
         for key in filter(self.is_live_peer, self.members.rings.peers):
@@ -188,77 +181,3 @@ class PathContext:
                 return False
             is_forwarded |= any(may_be_public_ipv4(at.host) and at.port in own_ports for at in record.wireguard)
         return is_forwarded
-
-    def note_first_hop(self, message: PathMessage, sender: NodeKey, now: float) -> None:
-        """Note that a client is connected to its relay, if the message has come that way."""
-        self.expire(now)
-        first_hop, relays = self.own if sender == message.author else sender, self.client_relays(message.author)
-        if relays is not None and first_hop == relays.relay and message.hops <= 1:
-            self._connected_to_relay[message.author] = now + CONNECTED_FOR
-
-    def expire(self, now: float) -> None:
-        self._connected_to_relay = {key: until for key, until in self._connected_to_relay.items() if now < until}
-
-    def next_hops(self, message: PathMessage) -> list[NodeKey]:
-        """The members to which this node sends a negotiation message.
-
-        - A client sends it to its own relay, which observes the client's public endpoint, and also straight to an
-          addressee on the same LAN. While it hears no member, it skips the relay, where stale retries would pile up.
-        - A peer sends a message for another peer to that peer, or to the relay between the two.
-        - A peer sends a message for a client to all peers to which the client may be connected. If the client has just
-          sent a message through its relay, that relay is enough for follow-up messages.
-        """
-        if self.own not in self.members:
-            return []
-        key = message.to
-        own_relays, their_relays = self.client_relays(self.own), self.client_relays(key)
-        if own_relays is not None or self.has_no_relay:
-            hops = [own_relays.relay] if own_relays is not None and not self._hears_nobody else []
-            return [*hops, key] if self.is_on_same_lan(key) else hops
-        if key not in self.members or key in self.pruned:
-            return []
-        if their_relays is None:
-            return [self.detours.get(key, key)]
-        return self._hops_to_client(message, their_relays.relay)
-
-    def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
-        key = message.to
-        near = {relay, *self.members.rings.upstream(key, self.pruned)}
-        if message.author == self.own and self.members[self.own].is_undiallable_peer:
-            # Only another peer can tell the client where this node's packets come from.
-            near = near - {self.own} or near
-        is_straight_from_client = message.hops == 0 and not self.members.rings.is_peer(message.author)
-        if self.own in near and message.author != self.own and not is_straight_from_client:
-            # The other peers near the client have got the message, too.
-            return [key]
-        if message.kind in FOLLOW_UPS and relay in near and key in self._connected_to_relay:
-            near = {relay}
-        return [key if peer == self.own else self.detours.get(peer, peer) for peer in sorted(near)]
-
-    def awaits_endpoint(self, message: PathMessage) -> bool:
-        """Whether to delay forwarding this message until the next poll of WireGuard shows its author's endpoint."""
-        author = self.members[message.author]
-        if message.kind in NOT_ABOUT_PATHS or message.hops:
-            return False
-        if author.is_undiallable_peer:
-            # The last poll may still show the private endpoint that this node had planned.
-            return True
-        if author.role is not Role.CLIENT:
-            # The member may have begun to send over TCP just now.
-            return author.key in self.tcp.accepted and not self.reaches(author.key)
-        return self.endpoint_of(author.key) is None
-
-    def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
-        """A new message with the next sequence number."""
-        return PathMessage(kind, self.own, to, self.numbers.next_for(to), () if body else self.own_endpoints, body=body)
-
-    def agreement(self, message: PathMessage) -> PathMessage:
-        """The message that agrees to what another member has asked for."""
-        return PathMessage(Kind.AGREED, self.own, message.author, message.number, self.own_endpoints)
-
-    def send(self, hop: NodeKey, message: PathMessage) -> Message:
-        return m.SendMember(self.mesh, m.Channel.PATHS, hop, write(self.mesh, message, self._identity))
-
-    def send_via_relays(self, message: PathMessage) -> list[Message]:
-        """Send a message along the default path, which does not depend on the tunnel between the two ends."""
-        return [self.send(hop, message) for hop in self.next_hops(message)]

@@ -24,6 +24,7 @@ from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.detours import Detours
 from smeg.paths.agreements.direct_paths import DirectPaths
 from smeg.paths.agreements.evictions import EvictionChecks
+from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 from smeg.paths.agreements.older.unfit_relays import UnfitRelays
 from smeg.paths.agreements.path_messages import WITHOUT_OWN_NUMBER, Kind, PathMessage, forward, read
@@ -37,11 +38,10 @@ from smeg.schedule import Schedule, Scheduled
 MESSAGE_RATE = 50.0
 """The messages that one member may send or forward to this node per second."""
 MESSAGE_BURST = 200.0
-MAX_SENDERS = 1024
-"""The most members whose rate is tracked."""
+MAX_RATE_LIMITED_MEMBERS = 1024
 MAX_WAITING = 64
 """The most messages that wait for the next poll of WireGuard."""
-RELAYS_FOR = 600.0
+RELAY_ROLE_SECONDS = 600.0
 """Seconds after the last message between two other peers for which this node counts as their relay."""
 
 
@@ -57,21 +57,22 @@ class Paths(Scheduled):
         preshared: bool = True,
         ml_kem: MlKem | None = INSTALLED,
     ) -> None:
-        """`preshared`: whether tunnels are to have preshared keys. Without `ml_kem` they cannot."""
+        """`identity` signs messages, and `wall` gives Unix time. `preshared` enables preshared keys, given `ml_kem`."""
         self._mesh = mesh
-        self._context = PathContext(mesh, own, identity, wall)
-        self._detours = Detours(self._context, random)
-        self._direct = DirectPaths(self._context)
-        self._unfit = UnfitRelays(self._context, self._detours)
-        self._silent_clients = SilentClients(self._context)
-        self._evictions = EvictionChecks(self._context)
-        self._tcp = TcpFallback(self._context, random)
+        self._context = PathContext(mesh, own)
+        self._router = MessageRouter(self._context, identity, wall)
+        self._detours = Detours(self._context, self._router, random)
+        self._direct = DirectPaths(self._context, self._router)
+        self._unfit_relays = UnfitRelays(self._context, self._router, self._detours)
+        self._silent_clients = SilentClients(self._context, self._router)
+        self._evictions = EvictionChecks(self._context, self._router)
+        self._tcp = TcpFallback(self._context, self._router, random)
         self._outdated = OutdatedEvidence()
-        self._preshared = KeyNegotiator(self._context, entropy, preshared, ml_kem)
-        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
-        self._waiting: list[tuple[PathMessage, bytes]] = []
+        self._preshared = KeyNegotiator(self._context, self._router, entropy, preshared, ml_kem)
+        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_RATE_LIMITED_MEMBERS)
+        self._awaiting_endpoint: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
-        self._move_requests: dict[tuple[NodeKey, NodeKey], int] = {}
+        self._direct_requests: dict[tuple[NodeKey, NodeKey], int] = {}
         """The sequence number of the last forwarded request for a direct path, by its author and addressee."""
         self._inherited: m.PathsInherited | None = None
         self._relays_until: float | None = None
@@ -86,16 +87,16 @@ class Paths(Scheduled):
             self._context.grant_grace(self._context.silent.keys() & outdated, now)
         match message:
             case m.MembersChanged():
-                self._direct.end_rekeyed(message.members)
+                self._direct.drop_rekeyed(message.members)
                 self._context.update(message)
-                self._context.numbers.keep_only(message.members)
-                self._move_requests = {
-                    pair: number for pair, number in self._move_requests.items() if pair[0] in message.members
+                self._router.numbers.keep_only(message.members)
+                self._direct_requests = {
+                    pair: number for pair, number in self._direct_requests.items() if pair[0] in message.members
                 }
                 return self._resume(now)
             case m.LivenessChanged():
                 suspicions = self._direct.suspect(message.pruned - self._context.pruned)
-                self._context.grant_grace(self._context.down - message.down, now)
+                self._context.grant_grace(self._context.daemon_down - message.down, now)
                 self._context.update(message)
                 return suspicions
             case m.RttsMeasured() | m.PeerLagChanged() | m.TunnelsPolled() | m.TcpTunnels() | m.PathsMeasured():
@@ -105,17 +106,17 @@ class Paths(Scheduled):
             case m.PeerStatsRead():
                 self._context.update(message)
                 self._preshared.stats_changed(now)
-                waiting, self._waiting = self._waiting, []
+                waiting, self._awaiting_endpoint = self._awaiting_endpoint, []
                 return [out for path_message, payload in waiting for out in self._forward(path_message, payload, now)]
             case m.PresharedApplied():
-                self._preshared.applied(message)
+                self._preshared.note_applied(message)
             case m.TunnelsUsed():
                 self._context.own_endpoints = message.own_endpoints
                 return [out for key in sorted(message.members) for out in self._note_traffic(key, now)]
             case m.SendTestStep():
-                return self._send_by_all_routes(self._context.new_message(Kind.TEST, message.member, message.body))
+                return self._send_by_all_routes(self._router.new_message(Kind.TEST, message.member, message.body))
             case m.InterfaceApplied():
-                self._evictions.peers = message.plan.peers
+                self._evictions.interface_peers = message.plan.peers
             case m.Request():
                 return self._answer_request(message, now)
             case m.PathsInherited():
@@ -143,21 +144,21 @@ class Paths(Scheduled):
         return self._direct.resume(inherited.dialled, now)
 
     def _note_traffic(self, key: NodeKey, now: float) -> list[Message]:
-        return [*self._direct.note_traffic(key, now), *self._unfit.note_traffic(key, now)]
+        return [*self._direct.note_traffic(key, now), *self._unfit_relays.note_traffic(key, now)]
 
     def act(self, schedule: Schedule) -> list[Message]:
-        self._context.expire(schedule.now)
+        self._router.expire(schedule.now)
         out = self._detours.act(schedule)
         self._context.detours = self._detours.hops()
         out += self._direct.act(schedule)
         agreements = self._detours.agreements() | self._direct.agreements()
-        self._context.agreed = {key for key, each in agreements.items() if each.hop_to(key)}
+        self._context.with_agreed_path = {key for key, each in agreements.items() if each.hop_to(key)}
         out += self._tcp.act(schedule)
-        self._tcp.add_to(agreements)
+        self._tcp.merge_into(agreements)
         out += self._silent_clients.notify(schedule)
         if schedule.is_due(self._relays_until):
             self._relays_until = None
-        avoided = self._unfit.poll_avoided(schedule)
+        avoided = self._unfit_relays.poll_avoided(schedule)
         report = m.PathsChanged(self._mesh, agreements, self._relays_until is not None, avoided)
         if report != self._reported:
             self._reported = report
@@ -178,22 +179,22 @@ class Paths(Scheduled):
             if message.author not in context.members or message.author == context.own:
                 return []
             if context.members.rings.is_peer(context.own):
-                context.note_first_hop(message, sender, now)
+                self._router.note_first_hop(message, sender, now)
             if message.to == context.own:
-                return [*self._correct_number(message, now), *self._deliver(message, sender, now)]
+                return [*self._correct_sequence_number(message, now), *self._deliver(message, sender, now)]
         except RemoteError:
             return []
-        if context.awaits_endpoint(message) and len(self._waiting) < MAX_WAITING:
-            self._waiting.append((message, payload))
+        if self._router.awaits_endpoint(message) and len(self._awaiting_endpoint) < MAX_WAITING:
+            self._awaiting_endpoint.append((message, payload))
             return [m.PeerStatsNeeded(self._mesh)]
         return self._forward(message, payload, now)
 
-    def _correct_number(self, message: PathMessage, now: float) -> list[Message]:
+    def _correct_sequence_number(self, message: PathMessage, now: float) -> list[Message]:
         """If the author's sequence numbers have gone back, tell it where to continue."""
         context, author = self._context, message.author
         if message.kind in WITHOUT_OWN_NUMBER:
             return []
-        highest = context.numbers.note_number(author, message.number, now)
+        highest = self._router.numbers.note_number(author, message.number, now)
         if highest is None or context.members[author].record.protocol < Since.TUNNEL_TESTS:
             return []
         return self._send_by_all_routes(PathMessage(Kind.RENUMBER, context.own, author, highest))
@@ -202,7 +203,7 @@ class Paths(Scheduled):
         """Two peers with a relay between them may or may not have a gossip connection, so both routes are tried."""
         context = self._context
         direct = [message.to] if context.is_live_peer(message.to) and message.to in context.detours else []
-        return [context.send(hop, message) for hop in (*context.next_hops(message), *direct)]
+        return [self._router.via(hop, message) for hop in (*self._router.next_hops(message), *direct)]
 
     def _deliver(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Hand a message for this node to the part that it concerns. Raises `RemoteError`."""
@@ -221,8 +222,8 @@ class Paths(Scheduled):
             case Kind.TEST:
                 return [m.TestStepReceived(self._mesh, author, message.body)]
             case Kind.RENUMBER:
-                self._context.numbers.continue_from(author, message.number)
-            case _ if author not in self._context.pruned and self._context.numbers.take_if_new(author, message.number):
+                self._router.numbers.continue_from(author, message.number)
+            case _ if author not in self._context.pruned and self._router.numbers.take_if_new(author, message.number):
                 return self._handle_path_request(message, sender, now)
         return []
 
@@ -231,7 +232,7 @@ class Paths(Scheduled):
         between_peers = context.is_live_peer(author) and context.members.rings.is_peer(context.own)
         match message.kind:
             case Kind.AVOID:
-                self._unfit.handle_request(message, now)
+                self._unfit_relays.handle_request(message, now)
                 return []
             case Kind.SILENT:
                 return self._silent_clients.handle_request(message, now)
@@ -242,32 +243,31 @@ class Paths(Scheduled):
         return self._direct.handle_request(message, now)
 
     def _forward(self, message: PathMessage, payload: bytes, now: float) -> list[Message]:
-        """Forward a message between two other members, and add the author's observed endpoint, as STUN would report
-        it."""
+        """Forward a message between two other members, adding the author's observed endpoint as STUN would."""
         context = self._context
         between_peers = context.is_live_peer(message.author) and context.is_live_peer(message.to)
         if between_peers and not (context.reaches(message.author) and context.reaches(message.to)):
             return []
         try:
-            onward = message.forwarded(context.endpoint_of(message.author) if message.hops == 0 else None)
+            with_source = message.forwarded(context.endpoint_of(message.author) if message.hops == 0 else None)
         except RemoteError:
             return []
         if not context.members.rings.is_peer(context.own):
             return []
         if between_peers:
-            self._relays_until = now + RELAYS_FOR
-        forwarded = forward(onward, payload)
+            self._relays_until = now + RELAY_ROLE_SECONDS
+        new_payload = forward(with_source, payload)
         # The relay between two peers can reach both, whatever path packets take.
-        hops = [message.to] if between_peers else context.next_hops(message)
-        sent = [m.SendMember(self._mesh, m.Channel.PATHS, hop, forwarded) for hop in hops]
-        doubted = [m.TunnelSuspected(self._mesh, hop) for hop in hops if message.kind is Kind.SILENT]
-        return [*sent, *doubted, *self._stop_relaying(message)]
+        hops = [message.to] if between_peers else self._router.next_hops(message)
+        sent = [m.SendMember(self._mesh, m.Channel.PATHS, hop, new_payload) for hop in hops]
+        tunnel_tests = [m.TunnelSuspected(self._mesh, hop) for hop in hops if message.kind is Kind.SILENT]
+        return [*sent, *tunnel_tests, *self._stop_relaying(message)]
 
     def _stop_relaying(self, message: PathMessage) -> list[Message]:
         """Stop relaying the packets of two members that have agreed on a direct path."""
         if message.kind is Kind.DIRECT:
-            self._move_requests[message.author, message.to] = message.number
-        elif message.kind is Kind.AGREED and self._move_requests.get((message.to, message.author)) == message.number:
-            del self._move_requests[message.to, message.author]
+            self._direct_requests[message.author, message.to] = message.number
+        elif message.kind is Kind.AGREED and self._direct_requests.get((message.to, message.author)) == message.number:
+            del self._direct_requests[message.to, message.author]
             return [m.PairLeftRelay(self._mesh, message.author, message.to)]
         return []

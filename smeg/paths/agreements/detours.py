@@ -1,6 +1,6 @@
 """Negotiates a *detour* when the tunnel between two peers does not answer: a third peer relays its packets.
 
-One end sends `RELAY` through a random peer that it reaches. That peer forwards the request only if it reaches the other
+One end sends `RELAY` through a random reachable peer, which forwards the request only if it reaches the other
 end, too. The other end adopts it as the relay and replies `AGREED`. Without a reply, the next peer is tried. Meanwhile
 the WireGuard device actor probes the direct path. When that works again, `DIRECT` ends the detour in the same way.
 """
@@ -19,6 +19,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.path_state import AgreedPath, Agreement
 from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.agreements.path_messages import Kind, PathMessage, candidate_endpoints
 from smeg.schedule import Schedule
@@ -70,7 +71,7 @@ class Detour(Struct):
         self.changed_at = now
         self.failed_relays.clear()
 
-    def timed_out(self, now: float) -> None:
+    def note_timeout(self, now: float) -> None:
         request, self.state = self.pending, self.state.after(Event.NO_ANSWER)
         if request is not None:
             self.failed_relays.add(request.relay)
@@ -84,12 +85,13 @@ class Detour(Struct):
 
 
 class Detours:
-    def __init__(self, context: PathContext, random: Random) -> None:
+    def __init__(self, context: PathContext, router: MessageRouter, random: Random) -> None:
         self._context = context
+        self._router = router
         self._random = random
         self._detours: dict[NodeKey, Detour] = {}
         """The peers whose packets take a detour, or should."""
-        self._by_tcp: frozenset[NodeKey] = frozenset()
+        self._tcp_relays: frozenset[NodeKey] = frozenset()
         """The peers that are reached over TCP and can relay."""
 
     def hops(self) -> dict[NodeKey, NodeKey]:
@@ -117,25 +119,25 @@ class Detours:
             if context.is_live_peer(key):
                 self._detours[key] = Detour(changed_at=now)
         by_tcp = frozenset(key for key in context.tcp.initiated if key not in context.silent)
-        if by_tcp - self._by_tcp:
+        if by_tcp - self._tcp_relays:
             for detour in self._detours.values():
                 detour.paused_until = 0.0
-        self._by_tcp = by_tcp
+        self._tcp_relays = by_tcp
         out: list[Message] = []
         for key, detour in list(self._detours.items()):
             if not context.is_live_peer(key):
                 del self._detours[key]
                 continue
             self._expire(detour, schedule)
-            if detour.pending is not None or not self._may_ask(key, detour, schedule):
+            if detour.pending is not None or not self._poll_request_due(key, detour, schedule):
                 continue
             if not context.is_unreachable(key):
                 if detour.relay is None:
                     del self._detours[key]
                 else:
-                    out += self._ask(key, detour, Kind.DIRECT, detour.relay, now)
+                    out += self._request(key, detour, Kind.DIRECT, detour.relay, now)
             elif (relay := self._choose_relay(key, detour)) is not None:
-                out += self._ask(key, detour, Kind.RELAY, relay, now)
+                out += self._request(key, detour, Kind.RELAY, relay, now)
             else:
                 detour.pause(now)
         return out
@@ -145,33 +147,38 @@ class Detours:
         if detour.relay is not None and not self._context.reaches(detour.relay):
             detour.switch_to(None, schedule.now)
         if detour.pending is not None and schedule.is_due(detour.pending.until):
-            detour.timed_out(schedule.now)
+            detour.note_timeout(schedule.now)
 
-    def _may_ask(self, key: NodeKey, detour: Detour, schedule: Schedule) -> bool:
+    def _poll_request_due(self, key: NodeKey, detour: Detour, schedule: Schedule) -> bool:
+        """Whether the next request to this peer is due. If it is due later, request a wake-up."""
         context = self._context
-        if context.is_unreachable(key) and (detour.relay is not None or not context.may_ask(key, schedule)):
-            return False
+        if context.is_unreachable(key):
+            if detour.relay is not None:
+                return False
+            schedule.wake_at(context.grace_ends_at(key, schedule.now))
+            if not context.may_ask(key, schedule.now):
+                return False
         delay = HIGHER_KEY_DELAY if key < context.own else 0.0
         return schedule.is_due(max(detour.paused_until, detour.changed_at + delay))
 
     def _choose_relay(self, key: NodeKey, detour: Detour) -> NodeKey | None:
         """A peer that this node reaches, and that was not tried yet. Relays that need not decrypt come first."""
-        able = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
-        untried = [peer for peer in able if peer not in detour.failed_relays]
-        cannot_read = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
-        return self._random.choice(cannot_read or untried) if untried else None
+        reachable = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
+        untried = [peer for peer in reachable if peer not in detour.failed_relays]
+        end_to_end = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
+        return self._random.choice(end_to_end or untried) if untried else None
 
-    def _ask(self, key: NodeKey, detour: Detour, kind: Kind, relay: NodeKey, now: float) -> list[Message]:
-        message = self._context.new_message(kind, key)
+    def _request(self, key: NodeKey, detour: Detour, kind: Kind, relay: NodeKey, now: float) -> list[Message]:
+        message = self._router.new_message(kind, key)
         until = now + DETOUR_TIMEOUT + self._context.margin.through_peers(relay) + self._context.margin.of(key)
         detour.state = detour.state.after(Event.ASKED_FOR_RELAY if kind is Kind.RELAY else Event.ASKED_FOR_DIRECT)
         detour.last_request = PendingRequest(kind, message.number, relay, until)
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the
         # request also goes to the other end directly.
         hops = (relay, key) if kind is Kind.DIRECT else (relay,)
-        return [self._context.send(hop, message) for hop in hops]
+        return [self._router.via(hop, message) for hop in hops]
 
-    def leave(self, key: NodeKey, now: float) -> None:
+    def abandon_relay(self, key: NodeKey, now: float) -> None:
         """Look for another relay to this peer."""
         detour = self._detours[key]
         before = detour.relay
@@ -187,7 +194,7 @@ class Detours:
         if detour.pending is not None and detour.pending.kind is message.kind and self._context.own < message.author:
             # Both ends have asked at once. The lower key's request counts, and the relay of this message is proven.
             has_other_relay = message.kind is Kind.RELAY and detour.pending.relay != sender
-            return self._ask(message.author, detour, Kind.RELAY, sender, now) if has_other_relay else []
+            return self._request(message.author, detour, Kind.RELAY, sender, now) if has_other_relay else []
         if message.kind is Kind.DIRECT and self._context.is_unreachable(message.author):
             return []
         detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
@@ -195,7 +202,7 @@ class Detours:
         detour.switch_to(sender if message.kind is Kind.RELAY else None, now)
         # The former relay stops relaying when it forwards this agreement on a direct path.
         hop = before if message.kind is Kind.DIRECT and before is not None else sender
-        return [self._context.send(hop, self._context.agreement(message))]
+        return [self._router.via(hop, self._router.agree_to(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         detour = self._detours.get(message.author)

@@ -1,7 +1,6 @@
 """Asks all members to confirm that they have removed their tunnels to an evicted node, while an admin waits for that.
 
-A member confirms once the evicted node is neither in its member list nor a peer of its interface. Until then it does
-not reply, and is asked again.
+A member replies only once the evicted node is gone from its member list and its interface. Requests are repeated.
 """
 
 from __future__ import annotations
@@ -18,6 +17,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.path_messages import Kind, PathMessage
 
 REQUEST_INTERVAL = 0.5
@@ -34,10 +34,10 @@ def eviction_id(wireguard: bytes) -> int:
 
 
 class EvictionChecks:
-    def __init__(self, context: PathContext) -> None:
+    def __init__(self, context: PathContext, router: MessageRouter) -> None:
         self._context = context
-        self.peers: Collection[bytes] = ()
-        """The WireGuard keys of the peers of this node's interface."""
+        self._router = router
+        self.interface_peers: Collection[bytes] = ()
         self._confirmed: dict[int, set[NodeKey]] = {}
         """By eviction id, the least recently polled first: the members that have confirmed it."""
         self._ask_at = 0.0
@@ -62,9 +62,10 @@ class EvictionChecks:
         self._ask_at = now + REQUEST_INTERVAL
         asked = sorted(waiting - {context.own})[:MAX_ASKED]
         requests = (PathMessage(Kind.EVICTION_QUERY, context.own, key, eviction) for key in asked)
-        return progress, [out for request in requests for out in context.send_via_relays(request)]
+        return progress, [out for request in requests for out in self._router.via_relays(request)]
 
     def _track(self, eviction: int) -> set[NodeKey]:
+        """Remember the eviction as the most recent one, and return the members that have confirmed it."""
         confirmed = self._confirmed[eviction] = self._confirmed.pop(eviction, set())
         if len(self._confirmed) > MAX_REMEMBERED:
             del self._confirmed[next(iter(self._confirmed))]
@@ -79,13 +80,13 @@ class EvictionChecks:
 
     def _is_applied_here(self, eviction: int) -> bool:
         known = (member.certified.wireguard for member in self._context.members.values())
-        return all(eviction_id(key) != eviction for key in chain(self.peers, known))
+        return all(eviction_id(key) != eviction for key in chain(self.interface_peers, known))
 
     def handle_request(self, message: PathMessage) -> list[Message]:
         """Confirm an eviction to the member that asks, if it has been applied here."""
         context = self._context
         answer = PathMessage(Kind.EVICTION_APPLIED, context.own, message.author, message.number)
-        return context.send_via_relays(answer) if self._is_applied_here(message.number) else []
+        return self._router.via_relays(answer) if self._is_applied_here(message.number) else []
 
     def handle_answer(self, message: PathMessage) -> None:
         if message.number in self._confirmed:

@@ -36,21 +36,21 @@ def offer(entropy: Entropy, ml_kem: MlKem) -> tuple[Secret, bytes]:
     return seed, ml_kem.public_key(seed.reveal())
 
 
-def accept(public: bytes, ends: Parties, ml_kem: MlKem) -> tuple[bytes, Secret]:
+def accept(public: bytes, parties: Parties, ml_kem: MlKem) -> tuple[bytes, Secret]:
     """The ciphertext that the responder sends, and the key. Raises `RemoteError`."""
     try:
         shared, ciphertext = ml_kem.encapsulate(public)
     except ValueError as error:
         raise RemoteError("bad-key", "this is not a public key of ML-KEM-768") from error
-    return ciphertext, _derive(shared, public, ciphertext, ends)
+    return ciphertext, _derive(shared, public, ciphertext, parties)
 
 
-def complete(seed: Secret, ciphertext: bytes, ends: Parties, ml_kem: MlKem) -> Secret:
-    """The same key, for the initiator. A false ciphertext gives a different key. Raises `RemoteError`."""
+def complete(seed: Secret, ciphertext: bytes, parties: Parties, ml_kem: MlKem) -> Secret:
+    """The same key, for the initiator. An invalid ciphertext gives a different key. Raises `RemoteError`."""
     if len(ciphertext) != CIPHERTEXT_BYTES:
         raise RemoteError("bad-key", "this is not a ciphertext of ML-KEM-768")
     shared = ml_kem.decapsulate(seed.reveal(), ciphertext)
-    return _derive(shared, ml_kem.public_key(seed.reveal()), ciphertext, ends)
+    return _derive(shared, ml_kem.public_key(seed.reveal()), ciphertext, parties)
 
 
 def fingerprint(key: Secret | None) -> bytes:
@@ -60,7 +60,7 @@ def fingerprint(key: Secret | None) -> bytes:
     return hashlib.blake2b(key.reveal(), digest_size=FINGERPRINT_BYTES, person=b"smeg-preshared").digest()
 
 
-def _derive(shared: bytes, public: bytes, ciphertext: bytes, ends: Parties) -> Secret:
+def _derive(shared: bytes, public: bytes, ciphertext: bytes, parties: Parties) -> Secret:
     salt = hashlib.sha256(public + ciphertext).digest()
-    info = _DOMAIN + b"\0".join((ends.mesh.encode(), *ends.initiator, *ends.responder))
+    info = _DOMAIN + b"\0".join((parties.mesh.encode(), *parties.initiator, *parties.responder))
     return Secret(HKDF(SHA256(), KEY_BYTES, salt, info).derive(shared))

@@ -20,26 +20,24 @@ _HEAD = struct.Struct(f">c B Q {FINGERPRINT_BYTES}s")
 
 class Step(bytes, Enum):
     # The steps of the coordinator.
-
     OFFER = b"o"
     """Offers a public key."""
     SWITCH = b"t"
-    """Asks the other to use this key from now on if it knows the key, otherwise none, and to confirm it."""
+    """Asks the other member to use this key from now on if it knows the key, otherwise none, and to confirm it."""
 
     # The steps of the other member.
-
     ACCEPT = b"a"
     """Answers an offer with the ciphertext, and with the fingerprint of the key that results from it."""
     CONFIRM = b"h"
     """Confirms `SWITCH` with the key that is in use here now."""
     RESYNC = b"w"
-    """The same without being asked, because something is wrong or no key was offered."""
+    """Reports the key in use unasked, because the keys may differ or no key was offered."""
 
 
 DATA_BYTES = {Step.OFFER: PUBLIC_BYTES, Step.ACCEPT: CIPHERTEXT_BYTES}
-"""Bytes of data in a message. A member that does not agree on keys sends none."""
+"""Bytes of data in a message. A refusal has none."""
 REFUSALS = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
-"""The values of `KeyMessage.refusal`. A message has the index of one of them."""
+"""The values of `KeyMessage.refusal`, which is encoded as an index into this tuple."""
 
 
 class KeyMessage(Struct, frozen=True):
@@ -49,7 +47,7 @@ class KeyMessage(Struct, frozen=True):
     reply_to: int = 0
     """The sequence number of the message that this one answers. 0 for none."""
     refusal: NoKeyReason | None = None
-    """Why the author does not agree on keys. None if it does."""
+    """Why the author uses no preshared keys. None if it does."""
     data: bytes = b""
 
 

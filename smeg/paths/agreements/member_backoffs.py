@@ -17,7 +17,7 @@ class MemberBackoffs:
         """The end and the length of each member's last pause."""
 
     def until(self, key: NodeKey) -> float:
-        """When the pause is over. `-inf` if there is none."""
+        """When the member's pause is over. `-inf` if there is none."""
         return self._pauses[key][0] if key in self._pauses else -inf
 
     def extend(self, key: NodeKey, now: float) -> None:

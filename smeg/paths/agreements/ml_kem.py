@@ -32,11 +32,11 @@ class MlKem(Protocol):
         """A new shared secret, and its ciphertext. Raises `ValueError` if `public` is not a public key."""
 
     def decapsulate(self, seed: bytes, ciphertext: bytes) -> bytes:
-        """The shared secret. A false ciphertext gives a different one."""
+        """The shared secret. An invalid ciphertext gives a different one."""
 
 
 class OpenSslMlKem:
-    """Its random numbers come from OpenSSL, and cannot be handed in."""
+    """Uses OpenSSL's random number generator, so its results cannot be reproduced."""
 
     def public_key(self, seed: bytes) -> bytes:
         return mlkem.MLKEM768PrivateKey.from_seed_bytes(seed).public_key().public_bytes_raw()

@@ -19,7 +19,6 @@ from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack, unpack
 
 MAX_ENDPOINTS = 8
-"""The most endpoints in a message."""
 MAX_HOPS = 3
 """A message is forwarded at most by the relays of its author and its addressee, and by a relay between these two."""
 _DOMAIN = b"smegmesh/1/path\0"
@@ -32,7 +31,7 @@ class Kind(bytes, Enum):
     DIRECT = b"d"
     """Asks that packets take the direct path between the two, which has answered."""
     DIAL = b"p"
-    """Asks to try a direct path. The author may be reached at the endpoints in the message."""
+    """Asks to start hole punching. The author may be reached at the endpoints in the message."""
     DEFAULT = b"x"
     """Asks that packets take the default path through a relay again, because the direct path is given up."""
     AVOID = b"a"
@@ -42,8 +41,7 @@ class Kind(bytes, Enum):
     SILENT = b"s"
     """Asks the relays and the addressee to test their tunnels, because the author's packets are lost. Gets no reply."""
     EVICTION_QUERY = b"e"
-    """Asks to confirm that the tunnel to an evicted node is gone. `number` is the first 8 bytes of its WireGuard
-    key."""
+    """Asks whether the tunnel to an evicted node is gone. `number` is the first 8 bytes of its WireGuard key."""
     EVICTION_APPLIED = b"g"
     """The answer to `EVICTION_QUERY`, with the same number."""
     AGREED = b"y"
@@ -87,15 +85,15 @@ class PathMessage(Struct, frozen=True):
         return replace(self, observed=observed, hops=self.hops + 1)
 
 
-def _signed(mesh: str, message: PathMessage) -> bytes:
+def _bytes_to_sign(mesh: str, message: PathMessage) -> bytes:
     endpoints = " ".join(map(str, message.endpoints)).encode()
     parts = (mesh.encode(), message.kind.value, message.author, message.to, _NUMBER.pack(message.number), endpoints)
     return _DOMAIN + b"\0".join((*parts, message.body) if message.body else parts)
 
 
-def write(mesh: str, message: PathMessage, seed: Secret) -> bytes:
-    """The payload of a message, signed."""
-    return _payload(message, sign(seed, _signed(mesh, message)))
+def write(mesh: str, message: PathMessage, signing_key: Secret) -> bytes:
+    """Sign a message, and return its payload."""
+    return _payload(message, sign(signing_key, _bytes_to_sign(mesh, message)))
 
 
 def forward(message: PathMessage, payload: bytes) -> bytes:
@@ -128,17 +126,17 @@ def read(mesh: str, payload: bytes) -> PathMessage:
         NodeKey(author),
         NodeKey(to),
         _NUMBER.unpack(number)[0],
-        _endpoints(endpoints),
-        _endpoints(observed),
+        _parse_endpoints(endpoints),
+        _parse_endpoints(observed),
         hops[0],
         *body,
     )
-    if message.hops > MAX_HOPS or not verify(author, signature, _signed(mesh, message)):
+    if message.hops > MAX_HOPS or not verify(author, signature, _bytes_to_sign(mesh, message)):
         raise RemoteError("forged-letter", "the message is not signed by its author")
     return message
 
 
-def _endpoints(text: bytes) -> tuple[Endpoint, ...]:
+def _parse_endpoints(text: bytes) -> tuple[Endpoint, ...]:
     words = text.decode("ascii", "replace").split(" ") if text else []
     if len(words) > MAX_ENDPOINTS:
         raise RemoteError("malformed", f"the message names more than {MAX_ENDPOINTS} endpoints")
@@ -146,19 +144,18 @@ def _endpoints(text: bytes) -> tuple[Endpoint, ...]:
 
 
 def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
-    """The endpoints at which to look for the author of a message. Its own addresses come first if they seem to be in
-    a network of this node. Otherwise those come first that the relays have observed."""
+    """The endpoints at which to probe the author of a message, best first: those in this node's LANs, those that
+    relays have observed, and the rest. `own` are this node's endpoints."""
     return tuple(dict.fromkeys((*on_local_networks(message.endpoints, own), *message.observed, *message.endpoints)))
 
 
 def on_local_networks(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpoint]:
     """The endpoints that seem to be in a network of this node."""
-    near = {_network(endpoint) for endpoint in own}
-    return [endpoint for endpoint in endpoints if _network(endpoint) in near]
+    local = {_network_prefix(endpoint) for endpoint in own}
+    return [endpoint for endpoint in endpoints if _network_prefix(endpoint) in local]
 
 
-def _network(endpoint: Endpoint) -> str:
-    """The first three parts of an address. They distinguish the networks of homes and offices well enough for an
-    attempt."""
+def _network_prefix(endpoint: Endpoint) -> str:
+    """The /24 or /48 of an address, as text. This is only a heuristic for being in the same LAN."""
     separator = ":" if ":" in endpoint.host else "."
     return separator.join(endpoint.host.split(separator)[:3])

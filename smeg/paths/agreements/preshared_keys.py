@@ -4,8 +4,8 @@ WireGuard mixes the key into its handshakes, every two minutes. Between two hand
 without any effect on the session. But a handshake fails if their keys differ. So one end is the *coordinator*:
 
 1. It offers a new key (`key_agreement.py`).
-2. When both know the key, it waits for a handshake, and then tells the other end to take the key.
-3. As soon as the other end has confirmed, it takes the key itself. Without a confirmation, it asks again.
+2. When both know the key, it waits for a handshake, and then tells the other end to switch to the key.
+3. As soon as the other end has confirmed, it switches, too. Without a confirmation, it asks again.
 
 If a handshake fails, or a member is back, the two ends compare key fingerprints, and drop a key that one has lost in a
 restart. The messages are signed, so an attacker who can only drop packets cannot force this downgrade.
@@ -24,6 +24,7 @@ from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.key_agreement import Parties, accept, complete, fingerprint, offer
 from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
+from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.ml_kem import MlKem
 from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
@@ -53,7 +54,7 @@ REQUEST_RATE = 2.0
 REQUEST_BURST = 32
 RATE_LIMIT_PAUSE = 1.0
 """Seconds that a request waits if the rate is exceeded."""
-REMOTE_REASONS = {
+REASON_BY_REFUSAL = {
     None: None,
     m.NoKeyReason.OFF: m.NoKeyReason.OFF_THERE,
     m.NoKeyReason.UNSUPPORTED: m.NoKeyReason.UNSUPPORTED_THERE,
@@ -61,15 +62,17 @@ REMOTE_REASONS = {
 
 
 class KeyNegotiator:
-    def __init__(self, context: PathContext, entropy: Entropy, wanted: bool, ml_kem: MlKem | None) -> None:
-        """`wanted`: whether this node agrees on keys."""
+    def __init__(
+        self, context: PathContext, router: MessageRouter, entropy: Entropy, is_enabled: bool, ml_kem: MlKem | None
+    ) -> None:
         self._context = context
+        self._router = router
         self._entropy = entropy
-        self._ml_kem = ml_kem if wanted else None
-        """None if this node agrees on no keys."""
+        self._ml_kem = ml_kem if is_enabled else None
+        """None if this node uses no preshared keys."""
         self._no_key_reason: m.NoKeyReason | None = None
         if self._ml_kem is None:
-            self._no_key_reason = m.NoKeyReason.UNSUPPORTED if wanted else m.NoKeyReason.OFF
+            self._no_key_reason = m.NoKeyReason.UNSUPPORTED if is_enabled else m.NoKeyReason.OFF
         self._pairs: dict[NodeKey, Pair] = {}
         self._in_use = TunnelsInUse()
         self._polled_at = 0.0
@@ -80,12 +83,11 @@ class KeyNegotiator:
         """The keys that the previous daemon has left on the interface. Kept until the members are known."""
         self._silent_since: dict[NodeKey, float] = {}
         """The members whose tunnels do not complete a handshake, directly or through a relay."""
-        self._early: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}
+        self._deferred: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}
         """The last comparison that each member asked for before the interface was ready, and its last hop."""
         self._wanted = m.PresharedWanted(context.mesh, 0, {})
 
-    def applied(self, message: m.PresharedApplied) -> None:
-        """Note the keys that the interface has now."""
+    def note_applied(self, message: m.PresharedApplied) -> None:
         if self._applied is None:
             self._inherited = message.keys
             self._wanted = m.PresharedWanted(message.mesh, message.wanted, message.keys)
@@ -101,7 +103,7 @@ class KeyNegotiator:
         in_use = self._in_use.update(self._context.stats, now)
         if self._try_initialise(now):
             for pair in self._pairs_of(in_use):
-                pair.used(now)
+                pair.note_traffic(now)
 
     def _pairs_of(self, wireguard: Collection[bytes]) -> list[Pair]:
         """The pairs for those of these WireGuard keys that belong to members. Missing ones are created."""
@@ -123,8 +125,7 @@ class KeyNegotiator:
         return pair
 
     def _try_initialise(self, now: float) -> bool:
-        """Set up the pairs for this node's current WireGuard key. False until the members and the interface are
-        known."""
+        """Set up the pairs for this node's WireGuard key. False until the members and the interface are known."""
         own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
             return False
@@ -138,7 +139,7 @@ class KeyNegotiator:
                 if inherited is not None and (pair := self._ensure_pair(key)) is not None:
                     pair.use_key(inherited, now)
                     # The age of this key is unknown.
-                    pair.since = None
+                    pair.agreed_at = None
         self._inherited = {}
         self._wanted = replace(self._wanted, own=own.certified.wireguard)
         return True
@@ -147,8 +148,8 @@ class KeyNegotiator:
         now = schedule.now
         if not self._try_initialise(now):
             return []
-        context, early, self._early = self._context, self._early, {}
-        out = [each for key in early if key in context.members for each in self.receive(*early[key], now)]
+        context, deferred, self._deferred = self._context, self._deferred, {}
+        out = [each for key in deferred if key in context.members for each in self.receive(*deferred[key], now)]
         relayed = {key: self._silent_since.get(key, now) for key in sorted(context.silent_through_relay)}
         self._silent_since = {key: silence.since for key, silence in context.silent.items()} | relayed
         for key in islice(self._silent_since, REQUEST_BURST):
@@ -161,13 +162,13 @@ class KeyNegotiator:
                 del self._pairs[key]
         out += self._publish_wanted_keys()
         for key, pair in sorted(self._pairs.items()):
-            if key in context.pruned or key in context.down:
+            if key in context.pruned or key in context.daemon_down:
                 # A member that returns may have lost its key.
                 pair.needs_sync = pair.key is not None
                 pair.proposed = pair.key
                 pair.reset_pause()
             else:
-                out += [*self._confirm(key, pair), *self._act_on(key, pair, now)]
+                out += [*self._confirm(key, pair), *self._advance(key, pair, now)]
                 schedule.wake_at(self._deadline(pair))
         return [*out, *self._publish_wanted_keys(), *self._report()]
 
@@ -177,13 +178,13 @@ class KeyNegotiator:
         idle = pair.pending is None and key not in self._silent_since and now >= last + FORGET_AFTER
         return idle and (pair.key is None or (self._is_applied() and pair.wireguard not in self._applied.keys))
 
-    def _act_on(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
+    def _advance(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
         if pair.pending is not None and now >= pair.pending.until:
-            pair.timed_out(now)
+            pair.note_timeout(now)
         if pair.pending is not None or now < pair.paused_until:
             return []
         must_compare = self._needs_comparison(key, pair, now)
-        is_coordinator = self._coordinates(key)
+        is_coordinator = self._is_coordinator(key)
         if self._context.members[key].record.protocol < Since.PRESHARED_KEYS:
             pair.no_key_reason = m.NoKeyReason.OLDER
             pair.needs_sync = False
@@ -195,8 +196,8 @@ class KeyNegotiator:
             pair.no_key_reason = None
         if self._no_key_reason is not None and pair.key is not None:
             pair.propose(None)
-        elif must_compare or (is_coordinator and pair.new is not None and self._has_fresh_session(pair, now)):
-            pair.propose(pair.new or pair.key)
+        elif must_compare or (is_coordinator and pair.next_key is not None and self._has_fresh_session(pair, now)):
+            pair.propose(pair.next_key or pair.key)
         return self._send_next_request(key, pair, is_coordinator, now)
 
     def _send_next_request(self, key: NodeKey, pair: Pair, is_coordinator: bool, now: float) -> list[Message]:
@@ -210,8 +211,8 @@ class KeyNegotiator:
             # This end's interface has to have the key before the other end is told to rely on it.
             body = KeyMessage(Step.SWITCH, fingerprint(pair.proposed), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if self._is_applied() else []
-        due = used_for >= 0 if pair.since is None else now >= pair.since + RENEW_AFTER
-        if self._ml_kem is None or not may_offer or not due or pair.new is not None:
+        is_offer_due = used_for >= 0 if pair.agreed_at is None else now >= pair.agreed_at + RENEW_AFTER
+        if self._ml_kem is None or not may_offer or not is_offer_due or pair.next_key is not None:
             return []
         seed, public = offer(self._entropy, self._ml_kem)
         return self._ask(key, pair, KeyMessage(Step.OFFER, data=public), now, seed)
@@ -222,9 +223,8 @@ class KeyNegotiator:
             return pair.pending.until
         return pair.paused_until if pair.needs_sync and self._is_applied() else None
 
-    def _coordinates(self, key: NodeKey) -> bool:
-        """Whether this node is the pair's coordinator. A client is preferred, because it sends straight to its
-        relay."""
+    def _is_coordinator(self, key: NodeKey) -> bool:
+        """Whether this node coordinates the pair. A client is preferred, because it sends straight to its relay."""
         own, other = self._context.members[self._context.own], self._context.members[key]
         return own.role is Role.CLIENT if own.role is not other.role else own.key < key
 
@@ -248,13 +248,13 @@ class KeyNegotiator:
         if not self._rate_limit.take(now):
             pair.paused_until = now + RATE_LIMIT_PAUSE
             return []
-        message = self._context.new_message(Kind.KEY, key, pack(body))
+        message = self._router.new_message(Kind.KEY, key, pack(body))
         timeout = ANSWER_TIMEOUT + 2 * self._context.margin.through_peers(key) + pair.pause
         pair.pending = KeyRequest(body.step, message.number, now + timeout, seed)
-        peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
-        return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
+        are_both_peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
+        return [self._router.via(key, message)] if are_both_peers else self._router.via_relays(message)
 
-    def _ends(self, initiator: NodeKey, responder: NodeKey) -> Parties:
+    def _parties(self, initiator: NodeKey, responder: NodeKey) -> Parties:
         one, two = ((key, self._context.members[key].certified.wireguard) for key in (initiator, responder))
         return Parties(self._context.mesh, one, two)
 
@@ -263,8 +263,8 @@ class KeyNegotiator:
         body = read(message.body)
         if not self._try_initialise(now):
             # After a reboot the others ask at once whether this node still has their keys.
-            if body.step in (Step.RESYNC, Step.SWITCH) and len(self._early) < MAX_PAIRS:
-                self._early[message.author] = message, sender
+            if body.step in (Step.RESYNC, Step.SWITCH) and len(self._deferred) < MAX_PAIRS:
+                self._deferred[message.author] = message, sender
             return []
         pair = self._ensure_pair(message.author)
         if pair is None:
@@ -274,61 +274,61 @@ class KeyNegotiator:
             return []
         pair.last_number = max(pair.last_number, message.number)
         pair.received_at = now
-        pair.no_key_reason = REMOTE_REASONS[body.refusal]
-        match body.step, self._coordinates(message.author):
+        pair.no_key_reason = REASON_BY_REFUSAL[body.refusal]
+        match body.step, self._is_coordinator(message.author):
             case Step.OFFER, False:
-                return self._accept(pair, message, body, sender)
+                return self._answer_offer(pair, message, body, sender)
             case Step.SWITCH, False:
-                self._plan_handshake(
-                    pair, message.author, body.key not in (fingerprint(pair.key), fingerprint(pair.new))
-                )
+                is_unknown = body.key not in (fingerprint(pair.key), fingerprint(pair.next_key))
+                self._note_handshake_needed(pair, message.author, is_unknown)
                 pair.use_key(pair.key_with_fingerprint(body.key) if self._no_key_reason is None else None, now)
-                pair.agreed(now)
+                pair.note_keys_equal(now)
                 pair.pending_reply = message.number, sender
                 if pair.key is None:
                     # The other end has to offer another key.
-                    pair.refused(now)
+                    pair.note_refusal(now)
             case Step.ACCEPT, True if request is not None and request.seed is not None:
-                self._complete(pair, message.author, body, request.seed, now)
+                self._finish_offer(pair, message.author, body, request.seed, now)
             case Step.CONFIRM, True if request is not None and request.step is Step.SWITCH:
-                self._plan_handshake(pair, message.author, pair.differs or body.key != fingerprint(pair.proposed))
+                differs = pair.keys_differ or body.key != fingerprint(pair.proposed)
+                self._note_handshake_needed(pair, message.author, differs)
                 pair.use_key(pair.key_with_fingerprint(body.key), now)
-                pair.agreed(now)
+                pair.note_keys_equal(now)
             case Step.RESYNC, True:
-                pair.differs = body.key != fingerprint(pair.key)
+                pair.keys_differ = body.key != fingerprint(pair.key)
                 pair.use_key(pair.key_with_fingerprint(body.key), now)
                 pair.propose(pair.key)
                 pair.pending = None
-                pair.used(now)
+                pair.note_traffic(now)
                 pair.reset_pause()
         return []
 
-    def _plan_handshake(self, pair: Pair, key: NodeKey, differs: bool) -> None:
+    def _note_handshake_needed(self, pair: Pair, key: NodeKey, differs: bool) -> None:
         """Both ends will have the same key. Start a handshake if different keys have prevented one."""
         pair.needs_handshake = key in self._silent_since or (differs and self._last_handshake(pair) is None)
 
-    def _accept(self, pair: Pair, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
+    def _answer_offer(self, pair: Pair, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
         """Answer an offer, with a ciphertext or a refusal."""
         pair.pending = None
         ciphertext = b""
         if self._ml_kem is not None:
-            ciphertext, pair.new = accept(body.data, self._ends(message.author, message.to), self._ml_kem)
-        content = KeyMessage(Step.ACCEPT, fingerprint(pair.new), message.number, self._no_key_reason, ciphertext)
-        return [self._context.send(sender, self._context.new_message(Kind.KEY, message.author, pack(content)))]
+            ciphertext, pair.next_key = accept(body.data, self._parties(message.author, message.to), self._ml_kem)
+        content = KeyMessage(Step.ACCEPT, fingerprint(pair.next_key), message.number, self._no_key_reason, ciphertext)
+        return [self._router.via(sender, self._router.new_message(Kind.KEY, message.author, pack(content)))]
 
-    def _complete(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
+    def _finish_offer(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
         """Handle the answer to an offer."""
         assert self._ml_kem is not None, "this node has made an offer"
         if body.refusal is not None:
-            pair.refused(now)
+            pair.note_refusal(now)
             return
-        key = complete(seed, body.data, self._ends(self._context.own, author), self._ml_kem)
+        key = complete(seed, body.data, self._parties(self._context.own, author), self._ml_kem)
         if fingerprint(key) == body.key:
             pair.pending = None
-            pair.new = key
+            pair.next_key = key
         else:
             # One of the two does not know yet that the other has a new WireGuard key.
-            pair.timed_out(now)
+            pair.note_timeout(now)
 
     def _confirm(self, key: NodeKey, pair: Pair) -> list[Message]:
         """Once the interface has the key, confirm it to the other end, and start a handshake if one is needed."""
@@ -339,7 +339,7 @@ class KeyNegotiator:
             number, sender = pair.pending_reply
             pair.pending_reply = None
             content = KeyMessage(Step.CONFIRM, fingerprint(pair.key), number, self._no_key_reason)
-            out.append(self._context.send(sender, self._context.new_message(Kind.KEY, key, pack(content))))
+            out.append(self._router.via(sender, self._router.new_message(Kind.KEY, key, pack(content))))
         if pair.needs_handshake:
             pair.needs_handshake = False
             out.append(m.RestartTunnel(self._context.mesh, pair.wireguard))

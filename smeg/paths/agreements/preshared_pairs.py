@@ -14,10 +14,10 @@ from smeg.paths.agreements.key_messages import Step
 PAUSE = 1.0
 """Seconds before a member that did not answer is asked again."""
 PAUSE_GROWTH = 1.5
-"""Less than doubling: if an answer is lost while keys are changed, another one has to come before the session ends."""
+"""Below 2, so that a reply that is lost during a key switch is still repeated before the WireGuard session ends."""
 LONGEST_PAUSE = 3600.0
 PAUSE_AFTER_REFUSAL = 3600.0
-"""Seconds before a member that does not agree on keys is asked again."""
+"""Seconds before a member that has refused preshared keys is asked again."""
 
 
 class KeyRequest(Struct, frozen=True):
@@ -29,15 +29,15 @@ class KeyRequest(Struct, frozen=True):
 
 
 class Pair(Struct):
-    """Times are monotonic seconds."""
+    """The key state between this node and one member. Times are monotonic seconds."""
 
     wireguard: bytes
     """The WireGuard key of the other end."""
     key: Secret | None = None
     """The preshared key that the interface should have."""
-    new: Secret | None = None
+    next_key: Secret | None = None
     """A key that both ends know and neither uses yet."""
-    since: float | None = None
+    agreed_at: float | None = None
     """When the two agreed on `key`. None if there is no key, or if the previous daemon agreed on it."""
     protected_since: float | None = None
     """Since when there has been a key without interruption."""
@@ -45,14 +45,13 @@ class Pair(Struct):
 
     pending: KeyRequest | None = None
     needs_sync: bool = False
-    """Whether the other end may have another key. A coordinator then tells it to take the key `proposed`."""
+    """Whether the other end may have another key. A coordinator then tells it to switch to the key `proposed`."""
     proposed: Secret | None = None
-    differs: bool = False
-    """Whether the other end was found to have another key."""
+    keys_differ: bool = False
     pending_reply: tuple[int, NodeKey] | None = None
     """The sequence number and the last hop of the request to confirm, once the interface has the key."""
     needs_handshake: bool = False
-    """Whether to start a handshake at that time."""
+    """Whether to start a handshake once the interface has the key."""
     last_number: int = 0
     """The highest sequence number of a message from the other end."""
     received_at: float = -inf
@@ -65,40 +64,38 @@ class Pair(Struct):
     first_used_at: float = inf
     last_used_at: float = -inf
 
-    def used(self, now: float) -> None:
+    def note_traffic(self, now: float) -> None:
         self.first_used_at, self.last_used_at = min(self.first_used_at, now), now
 
     def use_key(self, key: Secret | None, now: float) -> None:
-        self.new = None
+        self.next_key = None
         if key == self.key:
             return
-        self.since = now if key is not None else None
+        self.agreed_at = now if key is not None else None
         if key is None or self.key is None:
-            self.protected_since = self.since
+            self.protected_since = self.agreed_at
         self.key = key
 
     def propose(self, key: Secret | None) -> None:
-        """Have the two ends compare their keys. A coordinator asks the other end to take this one."""
+        """Have the two ends compare their keys. A coordinator asks the other end to switch to this one."""
         self.needs_sync = True
         self.proposed = key
 
     def key_with_fingerprint(self, wanted: bytes) -> Secret | None:
-        return next((key for key in (self.key, self.new) if wanted != NO_KEY and fingerprint(key) == wanted), None)
+        return next((key for key in (self.key, self.next_key) if wanted != NO_KEY and fingerprint(key) == wanted), None)
 
-    def timed_out(self, now: float) -> None:
+    def note_timeout(self, now: float) -> None:
         self.pending = None
         self.paused_until = now + self.pause
         self.pause = min(PAUSE_GROWTH * self.pause, LONGEST_PAUSE)
 
-    def refused(self, now: float) -> None:
-        """The other end does not agree on a key."""
+    def note_refusal(self, now: float) -> None:
         self.pending = None
         self.next_offer_at = now + PAUSE_AFTER_REFUSAL
 
-    def agreed(self, now: float) -> None:
-        """Both ends have the same key."""
+    def note_keys_equal(self, now: float) -> None:
         self.pending = self.proposed = None
-        self.needs_sync = self.differs = False
+        self.needs_sync = self.keys_differ = False
         self.compared_at = now
         self.reset_pause()
 
@@ -110,5 +107,7 @@ class Pair(Struct):
         """The state as other actors get it. `handshake_at` is the time of the last handshake."""
         if self.key is None:
             return PresharedKey(no_key_reason=self.no_key_reason)
-        used = handshake_at is not None and self.protected_since is not None and handshake_at >= self.protected_since
-        return PresharedKey(self.since, used)
+        is_in_use = (
+            handshake_at is not None and self.protected_since is not None and handshake_at >= self.protected_since
+        )
+        return PresharedKey(self.agreed_at, is_in_use)

@@ -16,21 +16,19 @@ REORDER_WINDOW = 2 * NUMBERS_PER_SECOND
 """A number may be this much lower than the highest one because messages were reordered."""
 MAX_NUMBER = 2**63
 MAX_CORRECTED = 1024
-"""The most members whose corrections are limited to one a second."""
+"""The size of the rate limiter that allows one correction per member and second."""
 
 
 class SequenceNumbers:
-    """`wall` gives seconds since 1970."""
-
-    def __init__(self, wall: Callable[[], int]) -> None:
-        self._wall = wall
+    def __init__(self, unix_time: Callable[[], int]) -> None:
+        self._unix_time = unix_time
         self._last = 0
         self._last_to: dict[NodeKey, int] = {}
         """The last number for each member that has corrected this node. No member can change the numbers for others."""
         self._highest: dict[NodeKey, int] = {}
         """The highest number in any message of each member."""
         self._accepted: dict[NodeKey, int] = {}
-        """The same for its requests about paths."""
+        """The highest number among each member's accepted requests about paths."""
         self._corrections = TokenBuckets(1.0, 1, None, MAX_CORRECTED)
 
     def keep_only(self, members: Container[NodeKey]) -> None:
@@ -39,7 +37,7 @@ class SequenceNumbers:
                 del numbers[key]
 
     def next_for(self, addressee: NodeKey) -> int:
-        self._last = max(self._last + 1, self._wall() * NUMBERS_PER_SECOND)
+        self._last = max(self._last + 1, self._unix_time() * NUMBERS_PER_SECOND)
         if addressee not in self._last_to:
             return self._last
         self._last_to[addressee] = max(self._last_to[addressee] + 1, self._last)

@@ -1,4 +1,4 @@
-"""Has every hop tested on the relayed path to a member that does not answer.
+"""Asks each hop of the relayed path to an unresponsive member to test its tunnel.
 
 A node that sends nothing through a tunnel cannot notice that it is broken, because keepalives get no reply. So a member
 that gets no reply sends `SILENT` by gossip, along the path of its packets, until the path works. Each relay that
@@ -14,6 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.member_backoffs import MemberBackoffs
+from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.schedule import Schedule
 
@@ -27,8 +28,9 @@ REPEAT_BODY = b"again"
 
 
 class SilentClients:
-    def __init__(self, context: PathContext) -> None:
+    def __init__(self, context: PathContext, router: MessageRouter) -> None:
         self._context = context
+        self._router = router
         self._notified: set[NodeKey] = set()
         self._repeats = MemberBackoffs(FIRST_PAUSE, LONGEST_PAUSE)
         self._next_restart_at: dict[NodeKey, float] = {}
@@ -38,7 +40,7 @@ class SilentClients:
         context, before = self._context, self._notified
         # A direct path that fails says nothing about the client's relays.
         clients = {key for key in context.silent if (via := context.client_relays(key)) and context.own in via.all()}
-        behind_nat = set(filter(context.waits_for, context.silent.keys() - context.down))
+        behind_nat = set(filter(context.waits_for, context.silent.keys() - context.daemon_down))
         silent = (clients | behind_nat | context.silent_through_relay) - context.pruned
         self._notified = {key for key in silent if key in context.members}
         self._repeats.reset(*(before - self._notified))
@@ -48,8 +50,8 @@ class SilentClients:
             if key not in before or (may_repeat and schedule.is_due(self._repeats.until(key))):
                 self._repeats.extend(key, schedule.now)
                 schedule.wake_at(self._repeats.until(key))
-                out += context.send_via_relays(
-                    context.new_message(Kind.SILENT, key, REPEAT_BODY if key in before else b"")
+                out += self._router.via_relays(
+                    self._router.new_message(Kind.SILENT, key, REPEAT_BODY if key in before else b"")
                 )
         return out
 

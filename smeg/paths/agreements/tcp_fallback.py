@@ -24,6 +24,7 @@ from smeg.gossip_versions import Since
 from smeg.model.tunnels.path_state import NO_AGREEMENT, Agreement
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.member_backoffs import MemberBackoffs
+from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.replacing import replace
@@ -32,13 +33,12 @@ from smeg.schedule import Schedule
 SHORTEST_DELAY = 5.0
 """Seconds for which a single peer has to be unreachable while others answer. Usually another peer relays by then."""
 JITTER_PER_PEER = 0.05
-"""Seconds for each peer of the mesh. Each node waits for a random additional time of up to this sum. So if a peer has
-no WireGuard at all, not all nodes ask it at once."""
+"""Seconds of random extra delay per peer of the mesh, so that not all nodes ask a peer without WireGuard at once."""
 LONGEST_DELAY = 60.0
 PEERS_ASKED = 4
 """The number of peers that are asked at a time."""
 REQUEST_TIMEOUT = 2.0
-"""Seconds that they have to agree. The connection may have to be made first."""
+"""Seconds that these peers have to agree. The connection may have to be made first."""
 HANDSHAKE_TIMEOUT = 8.0
 """Seconds that a tunnel has for a handshake, or to answer again after it fell silent."""
 NEXT_TUNNEL_AFTER = 5.0
@@ -62,15 +62,15 @@ class _Tunnel(Struct):
 
 
 class TcpFallback:
-    def __init__(self, context: PathContext, random: Random) -> None:
+    def __init__(self, context: PathContext, router: MessageRouter, random: Random) -> None:
         self._context = context
+        self._router = router
         self._random = random
         self._tunnels: dict[NodeKey, _Tunnel] = {}
         """The tunnels over TCP that either end has requested."""
-        self._next_at = 0.0
-        """No other peer is asked before this time."""
+        self._next_request_at = 0.0
         self._delays: dict[NodeKey, float] = {}
-        self._pauses = MemberBackoffs(PAUSE, LONGEST_PAUSE)
+        self._backoffs = MemberBackoffs(PAUSE, LONGEST_PAUSE)
 
     @property
     def _initiated(self) -> list[NodeKey]:
@@ -80,20 +80,20 @@ class TcpFallback:
     def _asked(self) -> list[NodeKey]:
         return [key for key, tunnel in self._tunnels.items() if tunnel.state is State.TCP_ASKED]
 
-    def _step(self, key: NodeKey, event: Event) -> None:
+    def _transition(self, key: NodeKey, event: Event) -> None:
         tunnel = self._tunnels.get(key)
         if tunnel is not None:
             tunnel.state = tunnel.state.after(event)
             if tunnel.state is State.DEFAULT:
                 del self._tunnels[key]
 
-    def _step_with_request(self, key: NodeKey, event: Event, request: PathMessage) -> _Tunnel:
+    def _reset_for_request(self, key: NodeKey, event: Event, request: PathMessage) -> _Tunnel:
         """A request of either end replaces what was known about the tunnel."""
         state = self._tunnels[key].state if key in self._tunnels else State.DEFAULT
         self._tunnels[key] = _Tunnel(state.after(event), request.number, is_udp_mtu_low=request.body == LOW_MTU_BODY)
         return self._tunnels[key]
 
-    def add_to(self, agreements: dict[NodeKey, Agreement]) -> None:
+    def merge_into(self, agreements: dict[NodeKey, Agreement]) -> None:
         for key, tunnel in sorted(self._tunnels.items()):
             if tunnel.state is not State.TCP_ASKED:
                 agreements[key] = replace(
@@ -104,56 +104,59 @@ class TcpFallback:
                 )
 
     def forget_failures(self, members: Iterable[NodeKey]) -> None:
-        self._pauses.reset(*members)
+        self._backoffs.reset(*members)
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
         context, now = self._context, schedule.now
-        needed = self._needed()
+        needed = self._needed_members()
         for key in self._initiated:
             tunnel = self._tunnels[key]
             if key not in needed or key in context.udp_restored or context.waits_for(key):
-                self._step(key, Event.ENDED)
+                self._transition(key, Event.ENDED)
             elif key not in context.silent:
-                self._step(key, Event.TUNNEL_ANSWERED)
-                self._pauses.reset(key)
+                self._transition(key, Event.TUNNEL_ANSWERED)
+                self._backoffs.reset(key)
             elif tunnel.state is State.TCP:
-                self._step(key, Event.TUNNEL_FELL_SILENT)
+                self._transition(key, Event.TUNNEL_FELL_SILENT)
                 tunnel.fails_at = now + HANDSHAKE_TIMEOUT
                 schedule.wake_at(tunnel.fails_at)
             elif schedule.is_due(tunnel.fails_at):
-                self._step(key, Event.NO_ANSWER)
-                self._pauses.extend(key, now)
+                self._transition(key, Event.NO_ANSWER)
+                self._backoffs.extend(key, now)
         for key in self._tunnels.keys() - context.tcp.accepted.keys():
             if self._tunnels[key].state is State.TCP_RESPONDER and schedule.is_due(self._tunnels[key].fails_at):
-                self._step(key, Event.ENDED)
-        return self._ask(schedule)
+                self._transition(key, Event.ENDED)
+        return self._send_requests(schedule)
 
-    def _ask(self, schedule: Schedule) -> list[Message]:
+    def _send_requests(self, schedule: Schedule) -> list[Message]:
         context, now = self._context, schedule.now
         candidates = self._candidates() if len(self._initiated) < MAX_TCP_TUNNELS else []
-        if now < self._next_at:
+        if now < self._next_request_at:
             if candidates:
-                schedule.wake_at(self._next_at)
+                schedule.wake_at(self._next_request_at)
             return []
         for key in self._asked:
-            self._step(key, Event.NO_ANSWER)
-            self._pauses.extend(key, now)
-        due = [key for key in candidates if context.may_ask(key, schedule) and schedule.is_due(self._asks_at(key))]
+            self._transition(key, Event.NO_ANSWER)
+            self._backoffs.extend(key, now)
+        due = []
+        for key in candidates:
+            schedule.wake_at(context.grace_ends_at(key, now))
+            if context.may_ask(key, now) and schedule.is_due(self._earliest_request_at(key)):
+                due.append(key)
         if not due:
             return []
-        self._next_at = now + REQUEST_TIMEOUT + context.margin.least
-        # The peers that are not reached through the first tunnel may need TCP themselves. All such nodes ask the lowest
-        # of them, and so meet there.
+        self._next_request_at = now + REQUEST_TIMEOUT + context.margin.least
+        # Peers that the first tunnel does not reach may need TCP themselves. They all ask the lowest key, and so meet.
         one_is_enough = self._initiated and not self._is_client()
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
         return [self._request(key) for key in chosen]
 
     def _request(self, key: NodeKey) -> Message:
         is_mtu_low = key not in self._context.silent and not self._context.is_decrypted(key)
-        message = self._context.new_message(Kind.TCP, key, LOW_MTU_BODY if is_mtu_low else b"")
-        self._step_with_request(key, Event.ASKED_FOR_TCP, message)
-        return self._context.send(key, message)
+        message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if is_mtu_low else b"")
+        self._reset_for_request(key, Event.ASKED_FOR_TCP, message)
+        return self._router.via(key, message)
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Another node asks for its packets to this one to go over TCP."""
@@ -161,31 +164,30 @@ class TcpFallback:
         if sender != key or (key in self._asked and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.
             return []
-        self._step_with_request(key, Event.TCP_GRANTED, message).fails_at = now + HANDSHAKE_TIMEOUT
+        self._reset_for_request(key, Event.TCP_GRANTED, message).fails_at = now + HANDSHAKE_TIMEOUT
         # Pause this end's own request for the same fault, which would replace the tunnel that it has just agreed to.
-        self._pauses.reset(key)
-        self._pauses.extend(key, now)
-        return [self._context.send(key, self._context.agreement(message))]
+        self._backoffs.reset(key)
+        self._backoffs.extend(key, now)
+        return [self._router.via(key, self._router.agree_to(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
         key = message.author
         if key not in self._asked or self._tunnels[key].request_number != message.number or not self._udp_fails(key):
             return
-        self._step(key, Event.TCP_AGREED)
+        self._transition(key, Event.TCP_AGREED)
         self._tunnels[key].fails_at = now + HANDSHAKE_TIMEOUT
         self._tunnels[key].is_udp_mtu_low = key not in self._context.silent
         if not self._is_client():
             for other in self._asked:
-                self._step(other, Event.ENDED)
-            self._next_at = now + NEXT_TUNNEL_AFTER
+                self._transition(other, Event.ENDED)
+            self._next_request_at = now + NEXT_TUNNEL_AFTER
 
     def _is_client(self) -> bool:
-        """Whether this node is a client with relays. It needs a tunnel with each, because members may send through
-        any."""
+        """Whether this node is a client with relays. It needs a tunnel with each, as members may send through any."""
         return self._context.client_relays(self._context.own) is not None
 
-    def _needed(self) -> frozenset[NodeKey]:
+    def _needed_members(self) -> frozenset[NodeKey]:
         """The members with which this node should have a tunnel."""
         context = self._context
         own_relays = context.client_relays(context.own)
@@ -211,10 +213,10 @@ class TcpFallback:
         initiated = self._initiated
         return [
             key
-            for key in sorted(self._needed())
+            for key in sorted(self._needed_members())
             if self._udp_fails(key)
             and key not in initiated
-            and key not in context.agreed
+            and key not in context.with_agreed_path
             and not self._has_better_path(key)
             and context.members[key].record.protocol >= Since.TCP
         ]
@@ -230,14 +232,13 @@ class TcpFallback:
         live_peers = filter(context.is_live_peer, context.members.rings.peers)
         return any(context.members[peer].record.diallable for peer in live_peers)
 
-    def _asks_at(self, key: NodeKey) -> float:
-        """The time from which a tunnel over TCP may be asked for."""
-        paused_until = self._pauses.until(key)
+    def _earliest_request_at(self, key: NodeKey) -> float:
+        """When a tunnel over TCP may be requested. The first call for a member draws its random delay."""
+        paused_until = self._backoffs.until(key)
         # A node that dials no member directly may have only members behind NAT, whose own handshakes come later.
-        is_urgent = self._context.udp_blocked and not self._context.has_dialled_only_localhost
+        is_urgent = self._context.udp_blocked and not self._context.gossips_only_via_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until
         longest = min(SHORTEST_DELAY + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_DELAY)
-        # The first random delay for each peer is kept, so that the deadline does not move.
         delay = self._delays.setdefault(key, self._random.uniform(SHORTEST_DELAY, longest))
         return max(paused_until, self._context.silent_since(key) + delay)

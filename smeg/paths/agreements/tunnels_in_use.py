@@ -14,17 +14,17 @@ MIN_BYTES = 1000
 
 class TunnelsInUse:
     def __init__(self) -> None:
-        self._counted: Mapping[bytes, PeerStats] | None = None
+        self._baseline: Mapping[bytes, PeerStats] | None = None
         """The counters at the beginning of the present window."""
-        self._since = 0.0
+        self._window_began_at = 0.0
 
     def update(self, stats: Mapping[bytes, PeerStats], now: float) -> list[bytes]:
         """The WireGuard keys of the tunnels that are in use. Packets from before the first call do not count."""
-        counted = self._counted if self._counted is not None else stats
-        if self._counted is None or now - self._since >= WINDOW:
-            self._counted, self._since = stats, now
+        baseline = self._baseline if self._baseline is not None else stats
+        if self._baseline is None or now - self._window_began_at >= WINDOW:
+            self._baseline, self._window_began_at = stats, now
         alive = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
-        return [key for key, tunnel in alive.items() if _bytes_since(tunnel, counted.get(key)) >= MIN_BYTES]
+        return [key for key, tunnel in alive.items() if _bytes_since(tunnel, baseline.get(key)) >= MIN_BYTES]
 
 
 def _bytes_since(tunnel: PeerStats, before: PeerStats | None) -> int:

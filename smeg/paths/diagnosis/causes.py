@@ -23,6 +23,7 @@ class Observation(Struct, frozen=True):
     udp_works_elsewhere: bool
     """Whether the other end is a peer, and another member has answered by UDP since the tunnel stopped answering."""
     wall: int
+    """Unix time."""
 
 
 def diagnose(own: Observation, report: Report | None) -> Diagnosis:

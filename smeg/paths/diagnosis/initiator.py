@@ -25,7 +25,7 @@ LONGEST_PAUSE = 600.0
 LONGEST_PAUSE_WHILE_STUCK = 40.0
 STEP_TIMEOUT = 5.0
 """Seconds that the other end has for each reply, on a fast link."""
-COPIES = 3
+HANDSHAKE_COPIES = 3
 """How often the handshake is sent, so that one lost packet is not taken for a firewall. WireGuard accepts one copy."""
 COPY_INTERVAL = 0.3
 ANSWER_TIMEOUT = 0.5
@@ -54,8 +54,8 @@ class HandshakeTest(Struct):
     troubled_since: float
     next_at: float
     challenge: bytes | None = None
-    copies_left: int = COPIES
-    has_asked: bool = False
+    copies_left: int = HANDSHAKE_COPIES
+    has_requested_report: bool = False
     was_sent: bool = False
     was_answered: bool = False
     is_relayed: bool = False
@@ -89,15 +89,15 @@ class Initiator:
         self.diagnoses: Mapping[NodeKey, Diagnosis] = {}
 
     def set_troubled(self, troubled: Mapping[NodeKey, bool], now: float) -> None:
-        """These tunnels are troubled, each with whether it is stuck. The first ones are the most important."""
+        """Set the troubled tunnels, the most important first. The values say whether each is stuck."""
         for key in [key for key, each in self._troubles.items() if troubled.get(key) and not each.is_stuck]:
             # The earlier tests were about the direct path, and the member may have failed since.
             self.reset(key)
         with_other_path = [key for key, is_stuck in troubled.items() if not is_stuck]
-        left_out = set(with_other_path[MAX_WITH_OTHER_PATH:])
+        over_limit = set(with_other_path[MAX_WITH_OTHER_PATH:])
         before, self._troubles = self._troubles, {}
         for key, is_stuck in troubled.items():
-            if key not in left_out:
+            if key not in over_limit:
                 self._troubles[key] = before.get(key) or _Trouble(now, is_stuck, now)
                 self._troubles[key].is_stuck = is_stuck
         self._tests = {key: test for key, test in self._tests.items() if key in self._troubles}
@@ -110,7 +110,7 @@ class Initiator:
         self.diagnoses = {key: each for key, each in self.diagnoses.items() if key != member}
 
     def forget(self, members: Container[NodeKey]) -> None:
-        """The same for several tunnels."""
+        """`reset` each of these tunnels."""
         for member in [key for key in self._troubles if key in members]:
             self.reset(member)
 
@@ -123,7 +123,7 @@ class Initiator:
             return
         if isinstance(step, AnnouncementAck) and test.challenge is None:
             test.challenge, test.next_at = step.challenge, now
-        elif isinstance(step, Report) and test.has_asked:
+        elif isinstance(step, Report) and test.has_requested_report:
             test.report, test.next_at = step, now
 
     def receive_packet(self, packet: bytes) -> None:
@@ -136,14 +136,14 @@ class Initiator:
         for key, test in list(self._tests.items()):
             if now < test.next_at:
                 continue
-            if test.challenge is None or test.has_asked:
+            if test.challenge is None or test.has_requested_report:
                 due.ended.append(self._tests.pop(key))
             elif test.copies_left:
                 test.copies_left -= 1
                 test.next_at = now + (COPY_INTERVAL if test.copies_left else ANSWER_TIMEOUT + 2 * self._margin(key))
                 due.handshakes.append(test)
             else:
-                test.has_asked, test.next_at = True, self._timeout(key, now)
+                test.has_requested_report, test.next_at = True, self._timeout(key, now)
                 due.steps.append((key, ReportRequest(test.index, test.challenge, self.is_stuck(key))))
         due.steps += self._begin_tests(in_use, now)
         return due
@@ -152,13 +152,12 @@ class Initiator:
         waiting = [key for key, trouble in self._troubles.items() if key not in self._tests and now >= trouble.test_at]
         for key in sorted(waiting, key=lambda key: (key not in in_use, self._troubles[key].tested_at)):
             if not self._rate_limit.take(now):
-                self._paused_until = now + TEST_BURST / TEST_RATE / 4
+                self._paused_until = now + TEST_BURST / TEST_RATE / 4  # Until a quarter of the burst is back.
                 return
             trouble = self._troubles[key]
             trouble.tested_at, trouble.pause = now, min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
-            test = self._tests[key] = HandshakeTest(
-                key, self._entropy(ENTROPY_BYTES), trouble.since, self._timeout(key, now)
-            )
+            entropy = self._entropy(ENTROPY_BYTES)
+            test = self._tests[key] = HandshakeTest(key, entropy, trouble.since, self._timeout(key, now))
             yield key, Announcement(test.index, self._own)
 
     def _timeout(self, member: NodeKey, now: float) -> float:

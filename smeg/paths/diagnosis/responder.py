@@ -27,7 +27,7 @@ TOTAL_RATE, TOTAL_BURST = 4.0, 32
 MAX_INITIATORS = 1024
 
 
-class _Watch(Struct, frozen=True):
+class _Test(Struct, frozen=True):
     announcement: Announcement
     challenge: bytes
     received: int
@@ -41,24 +41,24 @@ class Responder:
     def __init__(self, entropy: Entropy, wall: Callable[[], int]) -> None:
         self._entropy = entropy
         self._wall = wall
-        self._watches: dict[bytes, _Watch] = {}
-        self._tests = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_INITIATORS)
-        self._removals = TokenBuckets(1 / RESET_INTERVAL, 1, None, MAX_INITIATORS)
+        self._tests: dict[bytes, _Test] = {}
+        self._limits = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_INITIATORS)
+        self._reset_limits = TokenBuckets(1 / RESET_INTERVAL, 1, None, MAX_INITIATORS)
 
     def poll_awaited_indexes(self, now: float) -> frozenset[bytes]:
         """Drop the expired tests, and return the sender indexes of the others."""
-        self._watches = {key: watch for key, watch in self._watches.items() if now < watch.until}
-        return frozenset(watch.announcement.index for watch in self._watches.values())
+        self._tests = {key: test for key, test in self._tests.items() if now < test.until}
+        return frozenset(test.announcement.index for test in self._tests.values())
 
     def begin(
         self, initiator: Member, step: Announcement, stats: Mapping[bytes, PeerStats], now: float
     ) -> AnnouncementAck | None:
         """Begin a test. Returns None for a repeated announcement, and if the rate limit is exceeded."""
         key = initiator.certified.wireguard
-        if (key in self._watches and self._watches[key].announcement == step) or not self._tests.take(key, now):
+        if (key in self._tests and self._tests[key].announcement == step) or not self._limits.take(key, now):
             return None
         challenge = self._entropy(CHALLENGE_BYTES)
-        self._watches[key] = _Watch(step, challenge, stats[key].received if key in stats else 0, now + TEST_LIFETIME)
+        self._tests[key] = _Test(step, challenge, stats[key].received if key in stats else 0, now + TEST_LIFETIME)
         return AnnouncementAck(step.index, challenge)
 
     def finish(
@@ -72,13 +72,13 @@ class Responder:
         """Finish a test. Returns None if it is unknown. `arrived`: the sender indexes of the handshakes that have
         reached WireGuard's port, or None if they cannot be seen. The caller removes the peer if the report says so."""
         key = initiator.certified.wireguard
-        watch = self._watches.get(key)
-        if watch is None or (watch.announcement.index, watch.challenge) != (step.index, step.challenge):
+        test = self._tests.get(key)
+        if test is None or (test.announcement.index, test.challenge) != (step.index, step.challenge):
             return None
-        del self._watches[key]
-        knows_key = watch.announcement.wireguard == key and key in stats
+        del self._tests[key]
+        knows_key = test.announcement.wireguard == key and key in stats
         # The counter starts at 0 again when a tunnel is restarted.
-        has_accepted = knows_key and stats[key].received not in (0, watch.received)
-        resets_peer = step.asks_for_reset and knows_key and not has_accepted and self._removals.take(key, now)
+        has_accepted = knows_key and stats[key].received not in (0, test.received)
+        resets_peer = step.asks_for_reset and knows_key and not has_accepted and self._reset_limits.take(key, now)
         has_arrived = None if arrived is None else step.index in arrived
         return Report(step.index, has_arrived, knows_key, has_accepted, resets_peer, max(0, self._wall()))

@@ -44,7 +44,7 @@ TUNNEL_SUSPECTED_AFTER = 2.0
 TRUSTED_TUNNEL_SUSPECTED_AFTER = 12.0
 """The same after a suspicion that was wrong. That happens if packets go in one direction only: a peer that has nothing
 to send answers with an empty packet only after 10 s (KEEPALIVE_TIMEOUT of WireGuard)."""
-TRUST_FOR = 120.0
+LONG_TIMEOUT_FOR = 120.0
 """Seconds after a wrong suspicion for which the longer timeout applies."""
 CONFIRM_TIMEOUT = 0.3
 """Seconds that a suspected tunnel has to complete a new handshake before it counts as silent."""
@@ -101,7 +101,7 @@ class Search(Struct):
             self.next_attempt_at = now + self.pauses.failed(now)
 
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
-        """The next endpoint to try. None at the end of a round."""
+        """Record an attempt, and return its endpoint. None at the end of a round."""
         untried = next((endpoint for endpoint in candidates if endpoint not in self.tried), None)
         self.is_passive = untried is None and not self.tried
         if untried is not None and self.unconfirmed and self.extra_handshakes:
@@ -126,7 +126,7 @@ class Search(Struct):
             self.unconfirmed = False
 
     def is_answered(self, tunnel: PeerStats, last: PeerStats, now: float) -> bool:
-        """`last` are the counters at the poll before. After a short sleep, a client goes on in its old session."""
+        """Whether a handshake, or data in a session from before a sleep, ends the search. `last`: the previous poll."""
         has_data = tunnel.has_answered(last.received) and tunnel.received > last.received + 2 * KEEPALIVE_BYTES
         return tunnel.age is not None and (
             now - tunnel.age > self.suspected_at - HANDSHAKE_TOLERANCE or (self.is_passive and has_data)
@@ -147,7 +147,7 @@ class EndpointSearches:
         self._unanswered_since: dict[bytes, float] = {}
         self.force_ping: set[bytes] = set()
         """Peers that get pings after the next poll, whatever it shows, because other evidence puts them in doubt."""
-        self._trusted_until: dict[bytes, float] = {}
+        self._long_timeout_until: dict[bytes, float] = {}
         self._busy_poll_at = inf
         """When to poll again because something was sent."""
         self.to_ping: list[bytes] = []
@@ -156,13 +156,12 @@ class EndpointSearches:
     def set_peers(self, peers: Collection[bytes], relayed: Container[bytes]) -> None:
         """Forget all peers but these. `relayed`: those that are reached through relays."""
         self._relayed = relayed
-        for by_peer in (self.pending, self._unanswered_since, self._trusted_until):
+        for by_peer in (self.pending, self._unanswered_since, self._long_timeout_until):
             for key in [key for key in by_peer if key not in peers]:
                 del by_peer[key]
 
     def begin(self, peers: Mapping[bytes, Endpoint], now: float, unreachable: Container[bytes] = ()) -> None:
-        """Begin searches for handshakes that were started at these endpoints. Those of `unreachable` peers fail at
-        once."""
+        """Begin searches for the handshakes started at these endpoints. Those of `unreachable` peers fail at once."""
         for key, endpoint in peers.items():
             if key in self._relayed:
                 timeout = ATTEMPT_TIMEOUT + self._stagger(key)
@@ -198,15 +197,15 @@ class EndpointSearches:
         if key in self.pending and endpoint not in self.pending[key].tried:
             self.pending[key].next_attempt_at = now
 
-    def retry_by(self, keys: Iterable[bytes], now: float) -> None:
-        """Make the next attempt for these tunnels at once."""
+    def retry_by(self, keys: Iterable[bytes], at: float) -> None:
+        """Make the next attempt for these tunnels no later than `at`."""
         for key in self.pending.keys() & keys:
-            self.pending[key].next_attempt_at = min(self.pending[key].next_attempt_at, now)
+            self.pending[key].next_attempt_at = min(self.pending[key].next_attempt_at, at)
 
     def forget_failures(self, keys: Iterable[bytes], now: float) -> None:
-        """Reset the backoff and the trust of these tunnels, because they may have another path now."""
+        """Reset the backoff and the longer timeout of these tunnels, because they may have another path now."""
         for key in keys:
-            self._trusted_until.pop(key, None)
+            self._long_timeout_until.pop(key, None)
             if (search := self.pending.get(key)) is not None and search.is_silent:
                 search.tried.clear()
                 search.pauses.succeeded()
@@ -262,7 +261,7 @@ class EndpointSearches:
         ]
         for key in ended:
             if self.pending.pop(key).unconfirmed:
-                self._trusted_until[key] = now + TRUST_FOR
+                self._long_timeout_until[key] = now + LONG_TIMEOUT_FOR
         for key, search in self.pending.items():
             search.is_silent |= now >= self._silent_at(key, search)
         return [key for key in ended if key in stats]
@@ -291,15 +290,15 @@ class EndpointSearches:
         for key, since in self._unanswered_since.items():
             if key in self.pending:
                 continue
-            is_trusted = now < self._trusted_until.get(key, -inf)
-            timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if is_trusted else TUNNEL_SUSPECTED_AFTER
+            has_long_timeout = now < self._long_timeout_until.get(key, -inf)
+            timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if has_long_timeout else TUNNEL_SUSPECTED_AFTER
             due = since + timeout + self._margin_of(key)
             can_ping = has_session(self._stats.get(key))
             if now >= due:
                 search = Search(since, now, suspected_at=now, has_higher_key=self._own > key, unconfirmed=True)
                 search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._margin_of(key) or not can_ping else 0
                 self.pending[key] = search
-            elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER and (now == since or not self._lag_of(key)):
+            elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER and (now == since or not self._relay_lag_of(key)):
                 self.to_ping += [key] * PINGS_PER_POLL
                 self._busy_poll_at = min(self._busy_poll_at, due, now + PING_INTERVAL)
             else:
@@ -316,24 +315,24 @@ class EndpointSearches:
 
     def due(self, now: float) -> dict[bytes, Search]:
         """The searches whose next attempt is due."""
-        return {key: search for key, search in self.pending.items() if self._due_at(key, search) <= now}
+        return {key: search for key, search in self.pending.items() if self._retry_at(key, search) <= now}
 
     def next_poll(self) -> float:
         """When these searches need the next poll of WireGuard, or `inf`."""
-        due = (min(self._due_at(key, search), self._silent_at(key, search)) for key, search in self.pending.items())
+        due = (min(self._retry_at(key, search), self._silent_at(key, search)) for key, search in self.pending.items())
         return min((self._busy_poll_at, *due))
 
     def _margin_of(self, key: bytes) -> float:
         return self._margin.through_peers(key) if key in self._relayed else self._margin.of(key)
 
-    def _lag_of(self, key: bytes) -> float:
+    def _relay_lag_of(self, key: bytes) -> float:
         """The lag of the relays. They would only queue repeated pings."""
         return self._margin_of(key) - self._margin.of(key)
 
-    def _due_at(self, key: bytes, search: Search) -> float:
-        """An attempt is later on a slow link, and later still at one of the two ends, so that handshakes do not
-        cross. Each retry cancels the handshake before it, so the time for a lagging relay grows."""
-        backoff = self._lag_of(key) * min(search.retries, RELAYED_RETRIES)
+    def _retry_at(self, key: bytes, search: Search) -> float:
+        """When the next attempt is due. The margin is doubled at one end, so that handshakes do not cross. Each retry
+        cancels the previous handshake, so a lagging relay gets more time with each."""
+        backoff = self._relay_lag_of(key) * min(search.retries, RELAYED_RETRIES)
         return search.next_attempt_at + self._margin_of(key) * (2 if search.has_higher_key else 1) + backoff
 
     def _silent_at(self, key: bytes, search: Search) -> float:

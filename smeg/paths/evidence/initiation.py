@@ -29,10 +29,10 @@ _NONCE = bytes(12)
 """The nonce for every key, because each key encrypts only once."""
 
 
-def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
+def initiation(own: Secret, peer: bytes, unix_time: float, entropy: bytes) -> bytes:
     """The 148 bytes that start a handshake between the holder of the private key `own` and that of the public key
-    `peer`. `wall`: seconds since 1970. The other side accepts each time only once, and none that is older than the
-    last. Raises `RemoteError` if no handshake is possible with the key `peer`."""
+    `peer`. The peer accepts only a later `unix_time` than in the last handshake. Raises `RemoteError` if no handshake
+    is possible with the key `peer`."""
     ephemeral, index = Secret(entropy[:32]), entropy[32:ENTROPY_BYTES]
     public = x25519_public(ephemeral)
     chain = _hash(_CONSTRUCTION)
@@ -43,7 +43,7 @@ def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
     static = encrypt(x25519_public(own), digest, _NONCE, key)
     digest = _hash(digest + static)
     chain, key = _derive(chain, shared_secret(own, peer), 2)
-    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(wall), int(wall % 1 * 1e9)), digest, _NONCE, key)
+    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(unix_time), int(unix_time % 1 * 1e9)), digest, _NONCE, key)
     message = INITIATION + index + public + static + timestamp
     return message + mac1(message, mac_key(peer)) + bytes(16)
 

@@ -15,7 +15,7 @@ MIN_MTU = 1280
 SMALL_PROBE = 64
 """Bytes of a packet that gets through on every path that works."""
 STEP_BYTES = 20
-"""Bytes between two sizes that are tried."""
+"""The difference between two sizes that are probed."""
 ANSWER_TIMEOUT = 1.0
 """Seconds to wait for an answer. On a slow link it is twice the round-trip time."""
 CONGESTED_RETRIES = 6
@@ -42,11 +42,10 @@ class PathMtuSearch:
         """When the packets were sent whose answers are awaited."""
         self._answered: set[int] = set()
         self._misses = 0
-        """Rounds in a row in which the current size was not answered. Then all sizes are probed, except in an
-        outage."""
-        self._is_routine = False
+        """Rounds in a row without an answer at the current size. After one, all sizes are probed."""
+        self._is_confirming = False
         """Whether this round only confirms the known size."""
-        self._was_silent = False
+        self._got_no_answer = False
         """Whether not even a small probe was answered in the last round."""
         self._raise_at = inf
 
@@ -58,7 +57,7 @@ class PathMtuSearch:
         """Measure again, because the path is used again or has changed."""
         self._next_step_at = -inf
         self._sent_at = None
-        self._misses, self._was_silent = int(self.size < self._mtu), False
+        self._misses, self._got_no_answer = int(self.size < self._mtu), False
         self.size = max(self.size, MIN_MTU)
 
     def take_due(self, schedule: Schedule) -> list[int]:
@@ -68,13 +67,13 @@ class PathMtuSearch:
             self._evaluate(now)
         if not schedule.is_due(self._next_step_at):
             return []
-        self._sent_at, self._is_routine = now, not self._misses and self._next_step_at > -inf
+        self._sent_at, self._is_confirming = now, not self._misses and self._next_step_at > -inf
         self._next_step_at = now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
-        is_outage = self._was_silent and self.size == self._mtu
+        is_outage = self._got_no_answer and self.size == self._mtu
         if (self._misses and not is_outage) or now >= self._raise_at:
             return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu, SMALL_PROBE]
-        return [self.size] if self._is_routine else [self.size, SMALL_PROBE]
+        return [self.size] if self._is_confirming else [self.size, SMALL_PROBE]
 
     def answered(self, size: int, sent_at: float) -> None:
         """Record a reply. A small probe counts only if it was sent after the large ones, which may just be queued."""
@@ -85,8 +84,8 @@ class PathMtuSearch:
         self._sent_at = None
         largest = max(self._answered, default=0)
         # An outage may have ended after the large packets were sent, and before a small packet was.
-        may_be_outage = self._was_silent and largest == SMALL_PROBE
-        self._was_silent = largest == 0 and not self._is_routine
+        may_be_outage = self._got_no_answer and largest == SMALL_PROBE
+        self._got_no_answer = largest == 0 and not self._is_confirming
         if largest < self.size and (may_be_outage or self._misses < self._retries(largest)):
             self._misses += 1
             return
@@ -100,7 +99,7 @@ class PathMtuSearch:
         self.size = largest
 
     def _retries(self, largest: int) -> int:
-        """Packets may be lost by chance. A result that would move the tunnel to TCP is checked once more."""
+        """How many rounds have to repeat a lower result. One that would move the tunnel to TCP needs one more."""
         if self.round_trip > ANSWER_TIMEOUT:
             return CONGESTED_RETRIES
         return 1 if largest >= MIN_MTU else 2

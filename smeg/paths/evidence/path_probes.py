@@ -27,12 +27,12 @@ from smeg.relaying.table import MIN_DATA_BYTES
 
 MAGIC = b"\xcasmg"
 """The first octets of each packet. WireGuard drops packets that begin with them."""
-_ASK = b"?"
-_ANSWER = b"!"
+_REQUEST = b"?"
+_REPLY = b"!"
 _NONCE_BYTES = 8
-_SIGNATURE_BYTES = 16
-_SENDER_AT = len(_ASK) + _NONCE_BYTES
-_PADDING = bytes(MIN_MTU + MIN_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _SIGNATURE_BYTES)
+_MAC_BYTES = 16
+_SENDER_AT = len(_REQUEST) + _NONCE_BYTES
+_PADDING = bytes(MIN_MTU + MIN_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _MAC_BYTES)
 FIRST_INTERVAL = 0.25
 """Seconds between two probes at first."""
 INTERVAL_FRACTION = 1 / 8
@@ -40,9 +40,8 @@ INTERVAL_FRACTION = 1 / 8
 LONGEST_INTERVAL = 60.0
 STALE_MAPPING_AFTER = 30.0
 MAPPING_EXPIRY_PAUSE = 200.0
-"""Seconds of a single pause after `STALE_MAPPING_AFTER` unanswered seconds, if a NAT mapping may be stale. A router
-with a new address may translate WireGuard's port to its old one until the mapping is idle for 180 s (conntrack's
-timeout)."""
+"""Seconds of one long pause, after `STALE_MAPPING_AFTER` seconds without a reply. A router with a new address may keep
+translating WireGuard's port to its old address until the mapping is idle for 180 s (conntrack's timeout)."""
 MAX_OBSERVED = 4
 """The most endpoints of one member that are learned from its own probes (peer-reflexive candidates)."""
 MAX_NONCES = 8
@@ -60,7 +59,7 @@ class _ProbedMember(Struct):
     """Endpoints from which the member's own probes came. Some NATs use another port for each destination."""
     nonces: tuple[bytes, ...] = ()
     """The random octets of the latest probes."""
-    rest_at: float | None = None
+    long_pause_at: float | None = None
 
 
 class PathProbes:
@@ -85,13 +84,13 @@ class PathProbes:
                 continue
             # A key that gives no shared secret is skipped. WireGuard makes no tunnel with it, either.
             with suppress(RemoteError):
-                self._members[member] = _ProbedMember(endpoints, *self._keys(member), now, now)
+                self._members[member] = _ProbedMember(endpoints, *self._mac_keys(member), now, now)
         self.answered = {member: endpoint for member, endpoint in self.answered.items() if member in self._members}
 
     def suspect_stale_mapping(self, member: bytes, now: float) -> None:
         """If the probes to this member get no answer, let the NAT forget their mapping."""
         if member in self._members:
-            self._members[member].rest_at = now + STALE_MAPPING_AFTER
+            self._members[member].long_pause_at = now + STALE_MAPPING_AFTER
 
     def take_due(self, now: float) -> list[tuple[bytes, Endpoint]]:
         """The packets to send now, and where."""
@@ -100,45 +99,45 @@ class PathProbes:
             if member in self.answered or now < target.next_at:
                 continue
             target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_FRACTION), LONGEST_INTERVAL)
-            if target.rest_at is not None and now >= target.rest_at:
-                target.next_at, target.rest_at = now + MAPPING_EXPIRY_PAUSE, None
+            if target.long_pause_at is not None and now >= target.long_pause_at:
+                target.next_at, target.long_pause_at = now + MAPPING_EXPIRY_PAUSE, None
             target.sent_at = now
             target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
             nonce = target.nonces[-1]
-            packet = self._sign(_ASK + nonce + _masked(self._public, member, nonce) + _PADDING, target.send_key)
+            packet = self._seal(_REQUEST + nonce + _masked(self._public, member, nonce) + _PADDING, target.send_key)
             probes += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
         return probes
 
     def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
         """Handle a packet. Returns the answer to it, if it needs one."""
-        content = packet[len(MAGIC) : -_SIGNATURE_BYTES]
+        content = packet[len(MAGIC) : -_MAC_BYTES]
         for member, target in self._members.items():
-            if packet == self._sign(content, target.receive_key) and self._may_use(member, source):
-                if content[:1] == _ASK:
+            if packet == self._seal(content, target.receive_key) and self._may_use(member, source):
+                if content[:1] == _REQUEST:
                     if source not in target.observed:
                         target.observed = (*target.observed, source)[-MAX_OBSERVED:]
                         target.next_at = target.since
                     # The member may have begun to probe long after this node, whose probes are rare by now.
                     target.next_at = min(target.next_at, target.sent_at + FIRST_INTERVAL)
-                    return self._sign(_ANSWER + content[1:], target.send_key)
+                    return self._seal(_REPLY + content[1:], target.send_key)
                 if content[1 : 1 + _NONCE_BYTES] in target.nonces:
                     self.answered.setdefault(member, source)
                 return None
         return self._answer_other_member(packet, content, source)
 
     def _answer_other_member(self, packet: bytes, content: bytes, source: Endpoint) -> bytes | None:
-        if not content.startswith(_ASK) or len(content) < _SENDER_AT + KEY_BYTES:
+        if not content.startswith(_REQUEST) or len(content) < _SENDER_AT + KEY_BYTES:
             return None
-        member = _masked(content[_SENDER_AT:][:KEY_BYTES], self._public, content[len(_ASK) : _SENDER_AT])
+        member = _masked(content[_SENDER_AT:][:KEY_BYTES], self._public, content[len(_REQUEST) : _SENDER_AT])
         if not self._may_use(member, source):
             return None
         try:
-            send_key, receive_key = self._keys(member)
+            send_key, receive_key = self._mac_keys(member)
         except RemoteError:
             return None
-        return self._sign(_ANSWER + content[1:], send_key) if packet == self._sign(content, receive_key) else None
+        return self._seal(_REPLY + content[1:], send_key) if packet == self._seal(content, receive_key) else None
 
-    def _keys(self, member: bytes) -> tuple[bytes, bytes]:
+    def _mac_keys(self, member: bytes) -> tuple[bytes, bytes]:
         """The MAC keys for sending and for receiving. Raises `RemoteError`."""
         send_key = possession_proof(self._own, member, MAGIC + member)
         return send_key, possession_proof(self._own, member, MAGIC + self._public)
@@ -149,8 +148,8 @@ class PathProbes:
         return min(waiting, default=inf)
 
     @staticmethod
-    def _sign(content: bytes, key: bytes) -> bytes:
-        return MAGIC + content + blake2s(content, key=key, digest_size=_SIGNATURE_BYTES).digest()
+    def _seal(content: bytes, key: bytes) -> bytes:
+        return MAGIC + content + blake2s(content, key=key, digest_size=_MAC_BYTES).digest()
 
 
 def _masked(sender: bytes, receiver: bytes, nonce: bytes) -> bytes:

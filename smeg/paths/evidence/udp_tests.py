@@ -3,8 +3,8 @@
 A *test packet* is a WireGuard handshake initiation that is never completed (`initiation.py`). A response shows that
 packets get through both ways. Test packets go to
 
-- some other peers when a tunnel stops answering (is *silent*), and to its own member if that has several endpoints. If
-  none responds, UDP counts as blocked.
+- a few other peers when a tunnel stops answering (is *silent*), and that tunnel's member if it has several endpoints.
+  If none responds, UDP counts as blocked.
 - members with several endpoints, if this node has just started and nobody responds.
 - members that are reached over TCP, every few seconds, because UDP may work again.
 
@@ -77,12 +77,12 @@ class UdpTests:
         """Since when any answer has been awaited."""
         self._test_all_endpoints_at = inf
         self._silent: AbstractSet[bytes] = frozenset()
-        """The silent tunnels because of which other peers were tested, by WireGuard key."""
-        self._by_tcp: frozenset[NodeKey] = frozenset()
+        """The WireGuard keys of the silent tunnels that have already triggered a test."""
+        self._tcp_members: frozenset[NodeKey] = frozenset()
         self._retries: dict[NodeKey, _UdpRetry] = {}
-        self._nonces: dict[NodeKey, bytes] = {}
+        self._test_entropy: dict[NodeKey, bytes] = {}
         """The random bytes of the last test packet to each member."""
-        self._follow_ups: dict[NodeKey, list[float]] = {}
+        self._keepalives_at: dict[NodeKey, list[float]] = {}
         """The times of the keepalives that each tested member still has to get."""
 
     def opened(self, now: float) -> None:
@@ -101,9 +101,9 @@ class UdpTests:
         """The latest handshake by UDP was at this time."""
         self.last_answer_at = max(self.last_answer_at, at)
         if self._new_until is not None or (self._awaited_since is not None and at > self._awaited_since):
-            self._udp_works()
+            self._mark_udp_working()
 
-    def _udp_works(self) -> None:
+    def _mark_udp_working(self) -> None:
         self.udp_blocked = False
         self._new_until = self._awaited_since = None
         self._test_all_endpoints_at = inf
@@ -116,12 +116,12 @@ class UdpTests:
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
         """These members are reached over TCP now."""
-        before, self._by_tcp = self._by_tcp, frozenset(members)
-        for key in self._retries.keys() - (before & self._by_tcp):
+        before, self._tcp_members = self._tcp_members, frozenset(members)
+        for key in self._retries.keys() - (before & self._tcp_members):
             answered_at = self._retries[key].answered_at
             if answered_at is None or now - answered_at >= STABLE_AFTER:
                 del self._retries[key]
-        for key in self._by_tcp - before:
+        for key in self._tcp_members - before:
             failed = self._retries.get(key)
             if failed is None:
                 self._retries[key] = _UdpRetry(now + FIRST_RETRY)
@@ -133,7 +133,7 @@ class UdpTests:
         """Earlier returns to UDP no longer count for these members. Those that are reached over TCP are tested soon."""
         for key in [key for key in self._retries if key in members]:
             retry = self._retries.pop(key)
-            if key in self._by_tcp:
+            if key in self._tcp_members:
                 self._retries[key] = _UdpRetry(min(retry.next_at, now + FIRST_RETRY))
 
     def take_due(
@@ -142,7 +142,7 @@ class UdpTests:
         """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
         # Direct paths that have never worked say nothing about UDP, and neither do tunnels over TCP.
         unproven = {key for key in view.direct_candidates if view.agreed_hops.get(key) != key}
-        ignored = (view.members.get(key) for key in unproven | self._by_tcp)
+        ignored = (view.members.get(key) for key in unproven | self._tcp_members)
         silent = silent - {member.certified.wireguard for member in ignored if member is not None}
         tested = self._take_due_retries(view, now)
         if now >= self._test_all_endpoints_at:
@@ -150,7 +150,7 @@ class UdpTests:
             self._test_all_endpoints_at = inf
             peers = self._testable_peers(view, frozenset(), stats)
             tested += [key for key in peers if len(view.members[key].direct_endpoints) > 1][:MEMBERS_TESTED]
-        elif self._update_silent(silent):
+        elif self._note_new_silent(silent):
             # If there is no peer to test, this counts as no answer.
             self._awaited_since = now
             tested += self._testable_peers(view, silent, stats)[:MEMBERS_TESTED]
@@ -158,13 +158,13 @@ class UdpTests:
             members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
             tested += [each.key for each in members_of_silent if len(each.direct_endpoints) > 1][:MEMBERS_TESTED]
         members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
-        self._nonces = {key: nonce for key, nonce in self._nonces.items() if key in view.members}
-        self._nonces |= {key: self._entropy(ENTROPY_BYTES) for key in members}
+        self._test_entropy = {key: entropy for key, entropy in self._test_entropy.items() if key in view.members}
+        self._test_entropy |= {key: self._entropy(ENTROPY_BYTES) for key in members}
         packets = {}
         for key, wireguard in members.items():
             # A member with a key of small order gets no packet, and so does not answer.
             with suppress(RemoteError):
-                packets[key] = initiation(self._own, wireguard, self._wall(), self._nonces[key])
+                packets[key] = initiation(self._own, wireguard, self._wall(), self._test_entropy[key])
         return packets
 
     def _take_due_retries(self, view: View, now: float) -> list[NodeKey]:
@@ -181,12 +181,12 @@ class UdpTests:
 
     def sent_to(self, member: NodeKey, now: float) -> None:
         """A test packet was sent, so keepalives have to follow."""
-        self._follow_ups[member] = [now + delay for delay in KEEPALIVE_DELAYS]
+        self._keepalives_at[member] = [now + delay for delay in KEEPALIVE_DELAYS]
 
-    def _update_silent(self, silent: AbstractSet[bytes]) -> bool:
+    def _note_new_silent(self, silent: AbstractSet[bytes]) -> bool:
         """Track the silent tunnels. Returns whether a new one calls for a test, and none is in flight."""
-        if not silent and not self._by_tcp and (self.udp_blocked or self._silent):
-            self._udp_works()
+        if not silent and not self._tcp_members and (self.udp_blocked or self._silent):
+            self._mark_udp_working()
         self._silent &= silent
         if silent <= self._silent or self._awaited_since is not None:
             return False
@@ -200,19 +200,19 @@ class UdpTests:
         ages = {}
         for key in view.members.rings.peers:
             wireguard = view.members[key].certified.wireguard
-            if key not in self._by_tcp and wireguard in stats and wireguard not in silent:
+            if key not in self._tcp_members and wireguard in stats and wireguard not in silent:
                 age = stats[wireguard].age
                 ages[key] = inf if age is None else age
         return sorted(ages, key=lambda key: (ages[key], key))
 
     def receive(self, packet: bytes, now: float) -> NodeKey | None:
         """Handle a response to a test packet. Returns the member that has sent it."""
-        member = next((key for key, nonce in self._nonces.items() if is_response_to(packet, nonce)), None)
+        member = next((key for key, entropy in self._test_entropy.items() if is_response_to(packet, entropy)), None)
         if member is not None:
-            self._udp_works()
+            self._mark_udp_working()
             self.last_answer_at = now
-            del self._nonces[member]
-            if member in self._by_tcp:
+            del self._test_entropy[member]
+            if member in self._tcp_members:
                 self._retries[member].answered_at = now
         return member
 
@@ -220,9 +220,9 @@ class UdpTests:
         self, view: View, planned: Mapping[bytes, WgPeer], stats: Mapping[bytes, PeerStats], now: float
     ) -> dict[bytes, Endpoint]:
         """The peers that have to get a keepalive now, because they got a test packet, each with its endpoint."""
-        due = [key for key, times in self._follow_ups.items() if times[0] <= now and key in view.members]
-        later = {key: [at for at in times if at > now] for key, times in self._follow_ups.items()}
-        self._follow_ups = {key: times for key, times in later.items() if times}
+        due = [key for key, times in self._keepalives_at.items() if times[0] <= now and key in view.members]
+        later = {key: [at for at in times if at > now] for key, times in self._keepalives_at.items()}
+        self._keepalives_at = {key: times for key, times in later.items() if times}
         endpoints = {}
         for key in due:
             wireguard = view.members[key].certified.wireguard
@@ -230,7 +230,7 @@ class UdpTests:
                 wanted, used = planned[wireguard].endpoint, stats[wireguard].endpoint
                 # The other end may have sent a test packet, too. Then `used` has a port where no WireGuard listens.
                 is_same_host = wanted is not None and used is not None and wanted.host == used.host
-                endpoint = wanted if key in self._by_tcp or is_same_host else used
+                endpoint = wanted if key in self._tcp_members or is_same_host else used
                 if endpoint is not None:
                     endpoints[wireguard] = endpoint
         return endpoints
@@ -238,10 +238,10 @@ class UdpTests:
     @property
     def answering_by_udp(self) -> frozenset[NodeKey]:
         """Members that are reached over TCP, although their WireGuard answers small packets by UDP."""
-        return frozenset(key for key in self._by_tcp if self._retries[key].answered_at is not None)
+        return frozenset(key for key in self._tcp_members if self._retries[key].answered_at is not None)
 
     def next_poll(self) -> float:
         """When these tests need the next poll of WireGuard, or `inf`."""
         retries = (retry.next_at for retry in self._retries.values() if retry.answered_at is None)
-        follow_ups = (times[0] for times in self._follow_ups.values())
+        follow_ups = (times[0] for times in self._keepalives_at.values())
         return min(self._test_all_endpoints_at, inf if self.udp_blocked else self._blocked_at(), *retries, *follow_ups)

@@ -27,10 +27,10 @@ def with_older_members(
     members: Members,
     pruned: AbstractSet[NodeKey],
     agreed: Mapping[NodeKey, NodeKey],
-    dialled: Iterable[NodeKey],
+    hole_punched: Iterable[NodeKey],
 ) -> Hops:
     """Adds the paths to the members whose packets have to be `decrypted` by relays. `hops` has those to all others."""
-    old = older_hops(own, members, pruned, agreed, dialled)
+    old = older_hops(own, members, pruned, agreed, hole_punched)
     if own.key in decrypted:
         return old
     to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
@@ -50,16 +50,15 @@ def older_hops(
     members: Members,
     pruned: AbstractSet[NodeKey],
     agreed: Mapping[NodeKey, NodeKey],
-    dialled: Iterable[NodeKey] = (),
+    hole_punched: Iterable[NodeKey] = (),
 ) -> Hops:
-    """The next hop to each member, if relays decrypt everything. If a client has `agreed` with a peer on a tunnel
-    between them, the tunnel is also used for what this peer relays, because the client's record will soon name the
-    peer."""
+    """The next hop to each member, if relays decrypt everything. A tunnel that a client has `agreed` on with a peer
+    also carries what this peer relays, because the client's record will soon list the peer."""
     if own.role is Role.CLIENT:
-        derived = _of_client(own, members, pruned, direct_peers(agreed, members))
+        derived = _hops_of_client(own, members, pruned, direct_peers(agreed, members))
     else:
-        derived = _of_peer(own.key, members, pruned)
-    extra = {key for key in dialled if key in members}
+        derived = _hops_of_peer(own.key, members, pruned)
+    extra = {key for key in hole_punched if key in members}
     neighbours = frozenset(derived.neighbours | extra)
     others = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in derived.to or key == hop)}
     # If a relay is itself reached through another member, so are all its clients.
@@ -67,7 +66,7 @@ def older_hops(
     return Hops(neighbours, {**derived.to, **indirect, **others}, derived.default)
 
 
-def _of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:
+def _hops_of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:
     to = {key: key for key in members.rings.peers if key != own and key not in pruned}
     neighbours = set(to)
     for key in members.rings.clients:
@@ -81,7 +80,7 @@ def _of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Ho
     return Hops(neighbours, to)
 
 
-def _of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
+def _hops_of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
     own_relays = relays_of(own, members, pruned)
     if own_relays is None:
         return Hops(frozenset(), {})
@@ -91,13 +90,13 @@ def _of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agre
     others = members.rings.clients if own_relays.direct else ()
     for key in others:
         their_relays = relays_of(members[key], members, pruned) if key != own.key and key not in pruned else None
-        between = _between(own_relays, their_relays) if their_relays is not None else None
-        if between not in (None, own_relays.relay):
-            to[key] = between
+        shared = _common_relay(own_relays, their_relays) if their_relays is not None else None
+        if shared not in (None, own_relays.relay):
+            to[key] = shared
     return Hops(own_relays.all(), to, own_relays.relay)
 
 
-def _between(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | None:
+def _common_relay(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | None:
     """The only relay between two clients. There is one if the relay of one client also has a tunnel that carries
     packets of the other. If that is so for the relays of both, both ends use the one with the lower key."""
     common = [
@@ -112,5 +111,5 @@ def _last_relay(own: Member, client: Member, members: Members, pruned: AbstractS
     """The relay that has a tunnel with this client, on the path from this node."""
     their_relays, own_relays = (relays_of(each, members, pruned) for each in (client, own))
     assert their_relays is not None, "the client has a relay"
-    between = _between(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
-    return between or their_relays.relay
+    shared = _common_relay(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
+    return shared or their_relays.relay

@@ -15,6 +15,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.detours import Detours
+from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.schedule import Schedule
 
@@ -31,30 +32,31 @@ class _LastRequest(Struct):
 
 
 class UnfitRelays:
-    def __init__(self, context: PathContext, detours: Detours) -> None:
+    def __init__(self, context: PathContext, router: MessageRouter, detours: Detours) -> None:
         self._context = context
+        self._router = router
         self._detours = detours
-        self._asked: dict[NodeKey, _LastRequest] = {}
+        self._last_requests: dict[NodeKey, _LastRequest] = {}
         self._avoided: dict[NodeKey, float] = {}
         """If this node is a client: the relays that are unsuitable for a peer, and until when this node avoids them."""
 
     def note_traffic(self, client: NodeKey, now: float) -> list[Message]:
-        """Check the relay of a client whose packets this peer exchanges or relays."""
+        """Ask a client with traffic here to change its relay, if this peer cannot reach it through that relay."""
         context = self._context
         their_relays = context.client_relays(client) if context.is_decrypted(client) else None
-        third = context.detours.get(their_relays.relay) if their_relays is not None else None
-        if their_relays is None or third is None:
+        third_peer = context.detours.get(their_relays.relay) if their_relays is not None else None
+        if their_relays is None or third_peer is None:
             return []
-        if not their_relays.carries_packets_of(third) or their_relays.carries_packets_of(context.own):
+        if not their_relays.carries_packets_of(third_peer) or their_relays.carries_packets_of(context.own):
             return []
-        self._asked = {key: asked for key, asked in self._asked.items() if now < asked.at + AVOID_FOR}
-        asked = self._asked.setdefault(client, _LastRequest())
-        if now < asked.at + asked.pause:
+        self._last_requests = {key: last for key, last in self._last_requests.items() if now < last.at + AVOID_FOR}
+        last = self._last_requests.setdefault(client, _LastRequest())
+        if now < last.at + last.pause:
             return []
-        if asked.at > -inf:
-            self._detours.leave(their_relays.relay, now)
-        asked.at, asked.pause = now, min(LONGEST_PAUSE, 2 * asked.pause or PAUSE)
-        return context.send_via_relays(context.new_message(Kind.AVOID, client))
+        if last.at > -inf:
+            self._detours.abandon_relay(their_relays.relay, now)
+        last.at, last.pause = now, min(LONGEST_PAUSE, 2 * last.pause or PAUSE)
+        return self._router.via_relays(self._router.new_message(Kind.AVOID, client))
 
     def handle_request(self, message: PathMessage, now: float) -> None:
         """Avoid this client's current relay for a while, because a peer cannot reach the client through it."""

@@ -1,0 +1,102 @@
+"""Builds and signs the messages of path negotiation, and chooses the members (hops) through which they travel."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey, Secret
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.path_messages import FOLLOW_UPS, NOT_ABOUT_PATHS, Kind, PathMessage, write
+from smeg.paths.agreements.sequence_numbers import SequenceNumbers
+
+CONNECTED_FOR = 10.0
+"""Seconds after a client's message for which follow-up messages to that client go through its relay only."""
+
+
+class MessageRouter:
+    def __init__(self, context: PathContext, signing_key: Secret, unix_time: Callable[[], int]) -> None:
+        self._context = context
+        self._signing_key = signing_key
+        self.numbers = SequenceNumbers(unix_time)
+        self._connected_to_relay: dict[NodeKey, float] = {}
+        """The clients that have just sent a message through their relays, and until when that counts."""
+
+    def note_first_hop(self, message: PathMessage, sender: NodeKey, now: float) -> None:
+        """Note that a client is connected to its relay, if the message has come that way."""
+        self.expire(now)
+        first_hop = self._context.own if sender == message.author else sender
+        relays = self._context.client_relays(message.author)
+        if relays is not None and first_hop == relays.relay and message.hops <= 1:
+            self._connected_to_relay[message.author] = now + CONNECTED_FOR
+
+    def expire(self, now: float) -> None:
+        self._connected_to_relay = {key: until for key, until in self._connected_to_relay.items() if now < until}
+
+    def next_hops(self, message: PathMessage) -> list[NodeKey]:
+        """The members to which this node sends a negotiation message.
+
+        - A client sends it to its own relay, which observes the client's public endpoint, and also straight to an
+          addressee on the same LAN. While it is isolated, it skips the relay, where stale retries would pile up.
+        - A peer sends a message for another peer to that peer, or to the relay between the two.
+        - A peer sends a message for a client to all peers to which the client may be connected. If the client has just
+          sent a message through its relay, that relay is enough for follow-up messages.
+        """
+        context, key = self._context, message.to
+        if context.own not in context.members:
+            return []
+        own_relays, their_relays = context.client_relays(context.own), context.client_relays(key)
+        if own_relays is not None or context.has_no_relay:
+            hops = [own_relays.relay] if own_relays is not None and not context.is_isolated else []
+            return [*hops, key] if context.is_on_same_lan(key) else hops
+        if key not in context.members or key in context.pruned:
+            return []
+        if their_relays is None:
+            return [context.detours.get(key, key)]
+        return self._hops_to_client(message, their_relays.relay)
+
+    def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
+        context, key = self._context, message.to
+        its_peers = {relay, *context.members.rings.upstream(key, context.pruned)}
+        if message.author == context.own and context.members[context.own].is_undiallable_peer:
+            # Only another peer can tell the client where this node's packets come from.
+            its_peers = its_peers - {context.own} or its_peers
+        is_straight_from_client = message.hops == 0 and not context.members.rings.is_peer(message.author)
+        if context.own in its_peers and message.author != context.own and not is_straight_from_client:
+            # The client's other peers have already got their own copies.
+            return [key]
+        if message.kind in FOLLOW_UPS and relay in its_peers and key in self._connected_to_relay:
+            its_peers = {relay}
+        return [key if peer == context.own else context.detours.get(peer, peer) for peer in sorted(its_peers)]
+
+    def awaits_endpoint(self, message: PathMessage) -> bool:
+        """Whether to delay forwarding this message until the next poll of WireGuard shows its author's endpoint."""
+        context, author = self._context, self._context.members[message.author]
+        if message.kind in NOT_ABOUT_PATHS or message.hops:
+            return False
+        if author.is_undiallable_peer:
+            # The last poll may still show the private endpoint that this node had planned.
+            return True
+        if author.role is not Role.CLIENT:
+            # The member may have begun to send over TCP just now.
+            return author.key in context.tcp.accepted and not context.reaches(author.key)
+        return context.endpoint_of(author.key) is None
+
+    def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
+        """Build a message, which takes the next sequence number."""
+        endpoints = () if body else self._context.own_endpoints
+        return PathMessage(kind, self._context.own, to, self.numbers.next_for(to), endpoints, body=body)
+
+    def agree_to(self, request: PathMessage) -> PathMessage:
+        return PathMessage(Kind.AGREED, self._context.own, request.author, request.number, self._context.own_endpoints)
+
+    def via(self, hop: NodeKey, message: PathMessage) -> Message:
+        """The command that makes the Gossip actor send the signed message to `hop`."""
+        mesh = self._context.mesh
+        return m.SendMember(mesh, m.Channel.PATHS, hop, write(mesh, message, self._signing_key))
+
+    def via_relays(self, message: PathMessage) -> list[Message]:
+        """The same for all `next_hops`, which do not depend on the tunnel between the two ends."""
+        return [self.via(hop, message) for hop in self.next_hops(message)]
