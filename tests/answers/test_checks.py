@@ -146,7 +146,7 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"link": ("ppp0", 1492)}, "mtu: 1412", "mtu", State.GOOD),
         ({"link": ("tiny", 1300)}, "", "mtu", State.WRONG),
         ({"link": None}, "", "mtu", State.UNKNOWN),
-        ({"rules_removed": True}, "", "routing", State.WARNING),
+        ({"networkd_removes_rules": True}, "", "routing", State.WARNING),
         ({"tests": arrivals(tcp=True, udp=True, ping=True)}, "", "firewall", State.GOOD),
         ({"tests": arrivals(tcp=True, udp=True, ping=True), "firewalls": (UFW,)}, "", "firewall", State.GOOD),
         ({"tests": arrivals(tcp=True, udp=False, ping=True)}, "", "firewall", State.WRONG),
