@@ -73,25 +73,25 @@ def production_environment(
         configure_logs(changed.log_level, changed.log_format)
         return environment
 
-    real = config.has_interfaces
+    has_interfaces = config.has_interfaces
     return ActorEnvironment(
         config,
         open_disk=lambda: _open_store(config, runtime),
-        gossip=lambda keys: _gossip(config, runtime, keys),
+        gossip=lambda keys: _gossip_actor(config, runtime, keys),
         control=lambda keys: ControlActor(
             runtime, keys, config, own_privileges(separation.has_helper, separation.obstacle)
         ),
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
         optional=optional_actors(config, runtime),
-        handshake_interval=HANDSHAKE_INTERVAL if real else 0.0,
-        routed=used_ipv4 if real else tuple,
-        notify_ready=notify_ready if real else lambda _: notify(READY),
-        remove_later=lambda: remove_later(config.state_dir / LOCK_FILE) if real else None,
+        handshake_interval=HANDSHAKE_INTERVAL if has_interfaces else 0.0,
+        routed=used_ipv4 if has_interfaces else tuple,
+        notify_ready=notify_ready if has_interfaces else lambda _: notify(READY),
+        remove_later=lambda: remove_later(config.state_dir / LOCK_FILE) if has_interfaces else None,
         read_config=read_config,
         for_config=for_config,
         no_rejoin_markers=NoRejoinMarkers(config.state_dir),
-        check_exit_use=check_no_other_vpn if real else lambda: None,
+        check_exit_use=check_no_other_vpn if has_interfaces else lambda: None,
     )
 
 
@@ -107,7 +107,7 @@ def _open_store(config: Config, runtime: Runtime) -> Store:
     return Store(config.state_dir, runtime.entropy)
 
 
-def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
+def _gossip_actor(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
     limits = (CLIENT_LIMITS if config.role == "client" else LIMITS).within(raise_open_file_limit())
     return GossipActor(runtime, keys, *config.gossip_endpoint, limits)
 
@@ -119,7 +119,7 @@ def _exit_with_helper() -> None:
     os._exit(1)
 
 
-def _take_output_from_helper(output: OutputFiles) -> None:
+def _reopen_log_via_helper(output: OutputFiles) -> None:
     for stream, descriptor in enumerate(root_helper.ask_for_descriptors(ReopenLog()), start=1):
         os.dup2(descriptor, stream)
         os.close(descriptor)
@@ -127,7 +127,7 @@ def _take_output_from_helper(output: OutputFiles) -> None:
 
 def _reopen_log(output: OutputFiles) -> None:
     try:
-        root_helper.here_or_in_helper(OutputFiles.reopen, _take_output_from_helper)(output)
+        root_helper.here_or_in_helper(OutputFiles.reopen, _reopen_log_via_helper)(output)
     except OSError as error:
         log("error", "log not reopened", {"file": error.filename, "problem": error.strerror})
     except LocalError as error:
@@ -172,11 +172,11 @@ def serve(
         signal.signal(number, signal.SIG_DFL)
         signal.alarm(math.ceil(SHUTDOWN_TIMEOUT))
         notify(STOPPING)
-        stays = LEFTOVERS_BY_SIGNAL[signal.Signals(number)]
-        if stays is Leftovers.TUNNELS and not os.path.exists(sys.argv[0]):
+        leftovers = LEFTOVERS_BY_SIGNAL[signal.Signals(number)]
+        if leftovers is Leftovers.TUNNELS and not os.path.exists(sys.argv[0]):
             # smeg-node has been uninstalled, so it could not remove the tunnels later.
-            stays = Leftovers.NOTHING
-        events.put(Shutdown(stays))
+            leftovers = Leftovers.NOTHING
+        events.put(Shutdown(leftovers))
 
     def hang_up(number: int, frame: object) -> None:
         _reopen_log(output)
@@ -207,8 +207,8 @@ def run(
         threading.Thread(target=_exit_with_helper, name="root helper", daemon=True).start()
     if separation.obstacle is not None:
         log("warning", "the daemon keeps running as root", {"reason": separation.obstacle})
-    for remark in misspelt_variable_warnings(os.environ):
-        log("warning", remark, {})
+    for warning in misspelt_variable_warnings(os.environ):
+        log("warning", warning, {})
     if clean_up and not any(config.state_dir.glob("meshes/*/mesh.json")):
         # There is no mesh. If the state folder was removed, `serve` would create a new one.
         return None

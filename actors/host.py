@@ -48,7 +48,7 @@ from smeg.schedule import Schedule
 
 STARTUP_SECONDS = 10.0
 """Seconds after the start in which the meshes and their exit nodes may still be unknown."""
-_NO_INTERNET = "its users get no answer from the internet"
+_NO_INTERNET_REASON = "its users get no answer from the internet"
 
 
 class HostActor(Actor):
@@ -58,19 +58,19 @@ class HostActor(Actor):
         super().__init__(runtime)
         self._has_kill_switch = is_kill_switch_saved(state_dir)
         self._meshes = HostMeshes(settings, self._has_kill_switch)
-        self._watch = HostWatch()
+        self._monitor = HostWatch()
         self._route_changes = RouteChanges()
         self._route_check = RouteCheck()
         self._tunnels: TunnelPackets = {}
         self._descriptors: tuple[int, ...] = ()
-        self._reconciler = HostReconciler(state_dir, self._log_setting)
+        self._reconciler = HostReconciler(state_dir, self._log_sysctl)
         self._counters = CounterCheck()
         self._direct_access = DirectAccessCheck()
         self._preemption = {4: RulePreemption(), 6: RulePreemption()}
-        self._inherited = mesh_interfaces()
+        self._leftover_interfaces = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first reconciliation."""
         self._startup_ends = runtime.now() + STARTUP_SECONDS
-        self._exit_due_at = self._startup_ends
+        self._exit_grace_ends = self._startup_ends
         """Until then, `status` does not complain that the kill switch has no exit node to send traffic to."""
         self._inputs: object = None
         """The inputs of the last reconciliation."""
@@ -92,7 +92,7 @@ class HostActor(Actor):
                 self._times.check_by(now)
             case m.Readable():
                 # Drain both sockets.
-                events = [self._watch.take_changed(), self._route_changes.take_changed(now)]
+                events = [self._monitor.take_changed(), self._route_changes.take_changed(now)]
                 if any(events):
                     self._times.check_after_pause(now)
             case m.InterfaceReady() | m.ForwardingNeeded():
@@ -108,7 +108,7 @@ class HostActor(Actor):
         had_kill_switch = self._meshes.has_kill_switch
         self._meshes.handle(message)
         if self._meshes.has_kill_switch and not had_kill_switch:
-            self._exit_due_at = max(self._exit_due_at, now + ROUTE_TIMEOUT)
+            self._exit_grace_ends = max(self._exit_grace_ends, now + ROUTE_TIMEOUT)
         if isinstance(message, m.FactsChanged) and self._meshes.tunnel_packets() != self._tunnels:
             self._times.check_by(now + RETRY_AFTER)
         return []
@@ -149,19 +149,19 @@ class HostActor(Actor):
 
     def close(self) -> None:
         self.address.watch(())
-        self._watch.close()
+        self._monitor.close()
         self._route_changes.close()
         self._reconciler.close()
 
     def _poll_descriptors(self, schedule: Schedule) -> None:
-        descriptors = (*self._watch.descriptors, *self._route_changes.descriptors(schedule))
+        descriptors = (*self._monitor.descriptors, *self._route_changes.descriptors(schedule))
         if descriptors != self._descriptors:
             self._descriptors = descriptors
             self.address.watch(descriptors)
 
     def _awaits_meshes(self, schedule: Schedule) -> bool:
         """Whether to delay reconciling after a restart. Without all meshes, it would remove routes that are in use."""
-        inherited = self._inherited & mesh_interfaces() if self._inherited else ()
+        inherited = self._leftover_interfaces & mesh_interfaces() if self._leftover_interfaces else ()
         if (
             self._commands.waiting
             or self._meshes.has_kill_switch != self._has_kill_switch
@@ -187,7 +187,7 @@ class HostActor(Actor):
     def _reconcile(self) -> Outcome:
         """Set up what is missing, and remove what is no longer needed."""
         meshes, existing = self._meshes, mesh_interfaces()
-        self._inherited = set()
+        self._leftover_interfaces = set()
         self._inputs = self._current_inputs()
         facts = self._read_facts()
         present = [mesh for mesh in meshes.on_host() if mesh.interface in existing]
@@ -242,11 +242,11 @@ class HostActor(Actor):
             error = self._reconciler.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             yield m.InterfaceFirewalled(wanted.mesh, wanted.interface)
             if wanted.filter is not None:
-                instead = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
-                yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead)
+                fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
+                yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback)
         self._new_filters.clear()
 
-    def _log_setting(self, name: str, before: str, value: str, is_repair: bool) -> None:
+    def _log_sysctl(self, name: str, before: str, value: str, is_repair: bool) -> None:
         setting = f"net.{name.replace('/', '.')}"
         if is_repair:
             self.runtime.log("warning", "repaired an overridden sysctl", setting=setting, found=before, value=value)
@@ -265,10 +265,10 @@ class HostActor(Actor):
             yield self._outcome.ipv4_routed
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
-        yield m.ExitDegraded(self.kind.value, _NO_INTERNET if self._counters.internet.is_down else "")
+        yield m.ExitDegraded(self.kind.value, _NO_INTERNET_REASON if self._counters.internet.is_down else "")
         for blocked in filter(None, kill_switch_problems):
-            if self._meshes.last_exit or not self._meshes.has_kill_switch or schedule.now >= self._exit_due_at:
+            if self._meshes.last_exit or not self._meshes.has_kill_switch or schedule.now >= self._exit_grace_ends:
                 problems[blocked.code] = blocked
             else:
-                schedule.wake_at(self._exit_due_at)
+                schedule.wake_at(self._exit_grace_ends)
         self._problems = problems

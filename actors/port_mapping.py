@@ -74,7 +74,7 @@ class PortMappingActor(Actor):
                 # This host may be behind another router now.
                 pass
             case RouterAnswered():
-                return self._answered(message, now)
+                return self._on_router_reply(message, now)
             case _:
                 return []
         self._request_at = min(self._request_at, now + REQUEST_DELAY)
@@ -105,10 +105,10 @@ class PortMappingActor(Actor):
         call = self._thread.submit(self._mappings.keep_open, (gossip, *self._tunnels.values()), optional=(heartbeats,))
         call.add_done_callback(lambda done: self.address.tell(RouterAnswered(done)))
 
-    def _answered(self, answer: RouterAnswered, now: float) -> Iterable[Message]:
+    def _on_router_reply(self, answer: RouterAnswered, now: float) -> Iterable[Message]:
         self._is_waiting = False
         try:
-            opened = answer.call.result()
+            mapped = answer.call.result()
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
             self._problem = self._problem or error.problem
@@ -118,7 +118,7 @@ class PortMappingActor(Actor):
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
         # Skip the ports that were added while the request was running. The next request maps them.
         return [
-            m.PortsMapped(mesh, (opened[self._gossip], opened[port]))
+            m.PortsMapped(mesh, (mapped[self._gossip], mapped[port]))
             for mesh, port in self._tunnels.items()
-            if self._gossip in opened and port in opened
+            if self._gossip in mapped and port in mapped
         ]

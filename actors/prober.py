@@ -85,8 +85,8 @@ class ProberActor(Actor):
             return []
         lost = self._network_health.lost
         if lost != before:
-            without = " ".join(map(str, sorted(lost))) or "none"
-            self.runtime.log("warning" if lost else "info", "networks without a route", networks=without)
+            unrouted = " ".join(map(str, sorted(lost))) or "none"
+            self.runtime.log("warning" if lost else "info", "networks without a route", networks=unrouted)
         return [m.NetworksLost(lost)]
 
     def _end_probe(self, probe: TcpProbe, now: float) -> list[Message]:

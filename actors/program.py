@@ -45,7 +45,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     faulthandler.enable()
     if restore_block:
         if (problem := _restore_kill_switch(path, state_dir)) is not None:
-            _fail(problem)
+            _exit_with_error(problem)
         return
     if not (check or clean_up) and os.geteuid() == 0 and is_daemon_of_machine(path, state_dir) and is_down():
         _exit_because_down(path)
@@ -81,16 +81,17 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
                 click.echo("the configuration is valid")
                 return
             config = file.read()
+            file.delete_superseded_name()
             from actors.daemon import run
     except LocalError as error:
-        _fail(error.problem)
+        _exit_with_error(error.problem)
     sys.setswitchinterval(SWITCH_INTERVAL)
-    problem = run(config, file.read_again, clean_up, separation)
+    problem = run(config, file.reload, clean_up, separation)
     if problem is not None and problem.code in (REPLACED_BY_RESTORE.code, DUPLICATE_IDENTITY.code):
         # Another machine has the same keys as this one. The next start makes new keys here.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environ | root_helper.variables_for_exec())
     if problem is not None:
-        _fail(problem)
+        _exit_with_error(problem)
 
 
 @contextmanager
@@ -139,7 +140,7 @@ def _exit_because_down(path: Path | None) -> NoReturn:
     sys.exit(0)
 
 
-def _fail(problem: Problem) -> NoReturn:
+def _exit_with_error(problem: Problem) -> NoReturn:
     with exit_on_output_error():
         click.echo(f"error: {problem.message}", err=True)
         if problem.hint:

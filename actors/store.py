@@ -68,7 +68,8 @@ class Disk(Protocol):
 
     def forget_root(self, mesh: str) -> None: ...
 
-    def only_here(self) -> frozenset[str]: ...
+    def only_here(self) -> frozenset[str]:
+        """The meshes whose admin or root keys are in no backup."""
 
     def roots_only_here(self) -> frozenset[str]: ...
 
@@ -110,13 +111,13 @@ class StoreActor(Actor):
     def begin(self, now: float) -> Iterable[Message]:
         self._disk = self._open_disk()
         loaded = self._disk.load()
-        return [loaded, *self._report_unbacked_keys()]
+        return [loaded, *self._keys_without_backup()]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.SaveMesh(mesh, request_id, forget_root):
-                answer = self._save(mesh.id, request_id, lambda: self._save_mesh(mesh, forget_root))
-                return [*answer, *self._report_unbacked_keys()]
+                replies = self._save(mesh.id, request_id, lambda: self._save_mesh(mesh, forget_root))
+                return [*replies, *self._keys_without_backup()]
             case m.SaveOwn(mesh_id, documents, request_id):
                 return self._save(mesh_id, request_id, lambda: self.disk.replace_documents(mesh_id, (), documents))
             case m.DocumentsLearned():
@@ -132,7 +133,7 @@ class StoreActor(Actor):
             case m.LoadMesh(mesh_id):
                 return self._load(mesh_id, now)
             case m.ForgetMesh(mesh_id, ended):
-                return [*self._forget(mesh_id, ended), *self._report_unbacked_keys()]
+                return [*self._delete_mesh(mesh_id, ended), *self._keys_without_backup()]
             case m.SetStateAside():
                 return self._set_aside(now)
             case m.TakeBackup(request_id):
@@ -197,13 +198,13 @@ class StoreActor(Actor):
         except LocalError as error:
             return [m.DiskFailed(mesh, error.problem)]
 
-    def _forget(self, mesh: str, ended: EndedMesh | None) -> Iterable[Message]:
+    def _delete_mesh(self, mesh: str, ended: EndedMesh | None) -> Iterable[Message]:
         self._pending.pop(mesh, None)
         try:
-            kept = self.disk.forget_mesh(mesh, ended)
+            keys_folder = self.disk.forget_mesh(mesh, ended)
         except LocalError as error:
             return [m.DiskFailed(mesh, error.problem), m.MeshForgotten(mesh)]
-        return [m.MeshForgotten(mesh, str(kept or ""))]
+        return [m.MeshForgotten(mesh, str(keys_folder or ""))]
 
     def _set_aside(self, now: float) -> Iterable[Message]:
         self._write_pending(now)
@@ -227,9 +228,9 @@ class StoreActor(Actor):
             changed = before != (self.disk.only_here(), self.disk.roots_only_here())
         except LocalError as error:
             return [m.Reply(request_id, problem=error.problem)]
-        return [m.Reply(request_id, Changed(changed=changed)), *self._report_unbacked_keys()]
+        return [m.Reply(request_id, Changed(changed=changed)), *self._keys_without_backup()]
 
-    def _report_unbacked_keys(self) -> Iterable[Message]:
+    def _keys_without_backup(self) -> Iterable[Message]:
         """Report the root and admin keys that exist only on this node, in no backup."""
         try:
             return [m.KeysWithoutBackup(self.disk.only_here(), self.disk.roots_only_here())]

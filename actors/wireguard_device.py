@@ -114,7 +114,7 @@ class WireGuardDeviceActor(Actor):
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         ended = self._hooks.poll(schedule)
-        out = self._after_hook(ended, now) if ended is not None else []
+        out = self._on_hook_finished(ended, now) if ended is not None else []
         if self._released:
             return out
         if self._controller.poll_reopen_due(schedule):
@@ -134,7 +134,7 @@ class WireGuardDeviceActor(Actor):
             return []
         return self._controller.open(now)
 
-    def _after_hook(self, hook: Hook, now: float) -> list[Message]:
+    def _on_hook_finished(self, hook: Hook, now: float) -> list[Message]:
         """Take the step that follows a finished hook."""
         problem = self._hooks.failures.get(hook)
         if problem is not None:
@@ -191,7 +191,7 @@ class InterfaceHooks:
     def __init__(self, hooks: Hooks, interface: str) -> None:
         self._hooks = hooks
         self._interface = interface
-        self._run: HookRun | HookInHelper | None = None
+        self._running: HookRun | HookInHelper | None = None
         self._poll_at = 0.0
         self._started: set[Hook] = set()
         self.failures: dict[Hook, Problem] = {}
@@ -200,7 +200,7 @@ class InterfaceHooks:
 
     @property
     def is_running(self) -> bool:
-        return self._run is not None
+        return self._running is not None
 
     def configure(self, hooks: Hooks) -> None:
         """Use these hooks from now on. Undoing the effects of earlier hooks is left to the user."""
@@ -215,19 +215,19 @@ class InterfaceHooks:
         self.close()
         if not self._hooks.commands.get(hook):
             return False
-        self._run = start_hook(self._hooks, hook, self._interface, self.addresses, now)
+        self._running = start_hook(self._hooks, hook, self._interface, self.addresses, now)
         self._poll_at = now
         return True
 
     def poll(self, schedule: Schedule) -> Hook | None:
         """Reap the running hook. Returns it if it has just finished."""
-        run = self._run
+        run = self._running
         if run is None or not schedule.is_due(self._poll_at):
             return None
         if not run.poll(schedule.now):
             self._poll_at = schedule.now + POLL_INTERVAL
             return None
-        self._run = None
+        self._running = None
         self.failures.pop(run.hook, None)
         if run.problem is not None:
             self.failures[run.hook] = run.problem
@@ -238,6 +238,6 @@ class InterfaceHooks:
         self._started.clear()
 
     def close(self) -> None:
-        if self._run is not None:
-            self._run.close()
-            self._run = None
+        if self._running is not None:
+            self._running.close()
+            self._running = None

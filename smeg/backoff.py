@@ -26,15 +26,15 @@ class Backoff:
         self._longest = longest
         self._reset_after = reset_after
         self._wait = 0.0
-        self._last = -inf
+        self._last_failure = -inf
         self.total = 0
         """The number of failures so far."""
 
     def failed(self, now: float) -> float:
         """Count a failure. Returns how long to wait before the next attempt."""
-        if now - self._last > self._reset_after:
+        if now - self._last_failure > self._reset_after:
             self.succeeded()
-        self._last = now
+        self._last_failure = now
         self._wait = min(self._longest, 2 * self._wait or self._first)
         self.total += 1
         return self._wait * (self._random.uniform(0.5, 1.0) if self._random is not None else 1.0)

@@ -49,7 +49,7 @@ def decode_request(data: bytes) -> Command:
     """Raises `RemoteError`: `request-too-big`, `bad-request`, `version-unknown`."""
     if len(data) > MAX_REQUEST:
         raise RemoteError("request-too-big", f"the request has {len(data)} bytes, and the limit is {MAX_REQUEST}")
-    fields = _fields(data, "bad-request", "request")
+    fields = _parse_envelope(data, "bad-request", "request")
     name, arguments = fields.get("command"), fields.get("arguments")
     if not isinstance(name, str) or not _COMMAND.fullmatch(name):
         raise RemoteError("bad-request", "the request names no command")
@@ -78,7 +78,7 @@ def decode_reply(data: bytes) -> dict[str, Any] | Problem:
     """
     if len(data) > MAX_REPLY:
         raise RemoteError("reply-too-big", f"the answer has {len(data)} bytes, and the limit is {MAX_REPLY}")
-    fields = _fields(data, "bad-reply", "answer")
+    fields = _parse_envelope(data, "bad-reply", "answer")
     match fields:
         case {"ok": True, "result": dict() as result}:
             return result
@@ -96,7 +96,7 @@ def _dumps(content: dict[str, object], code: str) -> bytes:
         raise LocalError(code, "it contains a value that JSON cannot express") from None
 
 
-def _fields(data: bytes, code: str, what: str) -> dict[str, Any]:
+def _parse_envelope(data: bytes, code: str, what: str) -> dict[str, Any]:
     try:
         fields = parse_json(data)
     except ValueError:

@@ -15,7 +15,7 @@ def default_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]
     """The default `stateDir` and `runtimeDir`. Relative XDG paths are invalid and ignored. Raises `LocalError`."""
     if root:
         return Path("/var/lib/smegmesh"), Path("/run/smegmesh")
-    state = _xdg(environ, "XDG_STATE_HOME", ".local/state")
+    state = _xdg_folder(environ, "XDG_STATE_HOME", ".local/state")
     if state is None:
         raise LocalError("no-home", "neither HOME nor XDG_STATE_HOME is set", "set HOME, then try again")
     state_dir, runtime = state / "smegmesh", environ.get("XDG_RUNTIME_DIR", "")
@@ -26,9 +26,9 @@ def default_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]
 
 def default_config_file(root: bool, environ: Mapping[str, str]) -> Path:
     """The path for a new configuration file."""
-    own = None if root else _xdg(environ, "XDG_CONFIG_HOME", ".config")
+    user_folder = None if root else _xdg_folder(environ, "XDG_CONFIG_HOME", ".config")
     # A user without a home is a service, and services have their configuration in /etc.
-    return (own or Path("/etc")) / "smegmesh" / _CONFIG
+    return (user_folder or Path("/etc")) / "smegmesh" / _CONFIG
 
 
 def config_files(root: bool, environ: Mapping[str, str]) -> tuple[Path, ...]:
@@ -37,15 +37,15 @@ def config_files(root: bool, environ: Mapping[str, str]) -> tuple[Path, ...]:
     For root, the second one is in the state folder. It is for systems with a read-only `/etc`, such as some containers
     and image-based systems.
     """
-    usual = default_config_file(root, environ)
-    return (usual, default_folders(root, environ)[0] / _CONFIG) if root else (usual,)
+    primary = default_config_file(root, environ)
+    return (primary, default_folders(root, environ)[0] / _CONFIG) if root else (primary,)
 
 
 def control_socket(runtime_dir: Path) -> Path:
     return runtime_dir / _CONTROL_SOCKET
 
 
-def _xdg(environ: Mapping[str, str], variable: str, below_home: str) -> Path | None:
+def _xdg_folder(environ: Mapping[str, str], variable: str, below_home: str) -> Path | None:
     explicit, home = environ.get(variable, ""), environ.get("HOME", "")
     if explicit.startswith("/"):
         return Path(explicit)

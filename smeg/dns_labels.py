@@ -15,7 +15,7 @@ from smeg.notation import short_repr, single_spaced
 
 LABEL_RULE = "1 to 63 letters, digits and -, no - at either end"
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
-_ENCODED = re.compile(r"\bxn--[a-z0-9-]+")
+_A_LABEL = re.compile(r"\bxn--[a-z0-9-]+")
 _PUNYCODE = lookup("punycode")
 _SCRIPT_GROUPS = {"HIRAGANA": "CJK", "KATAKANA": "CJK", "KATAKANA-HIRAGANA": "CJK", "HANGUL": "CJK", "BOPOMOFO": "CJK"}
 """Scripts that may be mixed in one label."""
@@ -24,7 +24,7 @@ _SCRIPT_GROUPS = {"HIRAGANA": "CJK", "KATAKANA": "CJK", "KATAKANA-HIRAGANA": "CJ
 def label(text: str) -> str:
     """Convert a name to a lower-case DNS label. Raises `ValueError`, which says what is wrong."""
     lowered = single_spaced(text).lower()
-    found = lowered if lowered.isascii() else _encoded(lowered)
+    found = lowered if lowered.isascii() else _to_a_label(lowered)
     if not _LABEL.fullmatch(found):
         raise ValueError(f"is {short_repr(text)}{did_you_mean(lowered)}")
     return found
@@ -37,7 +37,7 @@ def did_you_mean(text: str) -> str:
 
 
 def is_label(text: str) -> bool:
-    return _LABEL.fullmatch(text if text.isascii() else _encoded(text)) is not None
+    return _LABEL.fullmatch(text if text.isascii() else _to_a_label(text)) is not None
 
 
 def label_or_text(text: str) -> str:
@@ -50,10 +50,10 @@ def label_or_text(text: str) -> str:
 
 def readable(text: str) -> str:
     """Decode the A-labels in `text` for display. Mixed-script labels stay encoded, against homograph attacks."""
-    return _ENCODED.sub(lambda found: _decoded(found[0]), text) if "xn--" in text else text
+    return _A_LABEL.sub(lambda found: _to_u_label(found[0]), text) if "xn--" in text else text
 
 
-def _encoded(text: str) -> str:
+def _to_a_label(text: str) -> str:
     """The A-label, or an empty string if IDNA forbids the label. It allows letters, marks, digits and hyphens."""
     normalized = normalize("NFKC", text).lower()
     if not all(
@@ -68,11 +68,11 @@ def _encoded(text: str) -> str:
 
 
 @lru_cache(maxsize=1024)
-def _decoded(encoded: str) -> str:
+def _to_u_label(encoded: str) -> str:
     try:
         text = _PUNYCODE.decode(encoded.removeprefix("xn--").encode("ascii"))[0]
     except UnicodeError:
         return encoded
     all_scripts = {name(character, "?").split()[0] for character in text if character.isalpha()}
     scripts = {_SCRIPT_GROUPS.get(script, script) for script in all_scripts}
-    return text if len(scripts) == 1 and text.isprintable() and _encoded(text) == encoded else encoded
+    return text if len(scripts) == 1 and text.isprintable() and _to_a_label(text) == encoded else encoded

@@ -36,8 +36,8 @@ def encoding_problem(text: str) -> str:
 
 def one_line_problem(text: str) -> str:
     """The problem with a text that should be one printable line, and what to do; empty if there is none."""
-    if words := encoding_problem(text):
-        return words
+    if description := encoding_problem(text):
+        return description
     character = next((character for character in text if not character.isprintable()), "")
     return f"holds {character_name(character)}, which is invisible (type the text again)" if character else ""
 
@@ -50,8 +50,8 @@ def short_line(text: str, max_characters: int) -> str:
 def character_name(character: str) -> str:
     """The name and the code point of a character."""
     common_names = {"\t": "a tab", "\n": "a line break", "\r": "a line break", "\xa0": "a no-break space"}
-    words = common_names.get(character) or f"the character {name(character, 'without a name').lower()}"
-    return f"{words} (U+{ord(character):04X})"
+    description = common_names.get(character) or f"the character {name(character, 'without a name').lower()}"
+    return f"{description} (U+{ord(character):04X})"
 
 
 def with_straight_quotes(text: str) -> str:

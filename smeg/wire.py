@@ -109,16 +109,16 @@ def pack(kind: PayloadKind, items: Iterable[bytes]) -> bytes:
 
 def chunks(kind: PayloadKind, items: Iterable[bytes]) -> Iterator[bytes]:
     """Encode the items as payloads of at most `MAX_PAYLOAD` bytes each."""
-    waiting: list[bytes] = []
+    batch: list[bytes] = []
     size = 1
     for item in items:
-        if waiting and (size + len(item) + 2 > MAX_PAYLOAD or len(waiting) == MAX_ITEMS):
-            yield pack(kind, waiting)
-            waiting, size = [], 1
-        waiting.append(item)
+        if batch and (size + len(item) + 2 > MAX_PAYLOAD or len(batch) == MAX_ITEMS):
+            yield pack(kind, batch)
+            batch, size = [], 1
+        batch.append(item)
         size += len(item) + 2
-    if waiting:
-        yield pack(kind, waiting)
+    if batch:
+        yield pack(kind, batch)
 
 
 def unpack(payload: bytes) -> tuple[PayloadKind, list[bytes]]:
@@ -128,16 +128,16 @@ def unpack(payload: bytes) -> tuple[PayloadKind, list[bytes]]:
     except ValueError as error:
         raise RemoteError("malformed", f"the gossip message has the unknown kind {payload[:1]!r}") from error
     items: list[bytes] = []
-    at = 1
-    while at < len(payload):
-        end = at + 2
+    offset = 1
+    while offset < len(payload):
+        end = offset + 2
         if end > len(payload) or len(items) == MAX_ITEMS:
             raise RemoteError("malformed", "the gossip message ends inside an item, or has too many")
-        end += _LENGTH.unpack_from(payload, at)[0]
+        end += _LENGTH.unpack_from(payload, offset)[0]
         if end > len(payload):
             raise RemoteError("malformed", "the gossip message ends inside an item")
-        items.append(payload[at + 2 : end])
-        at = end
+        items.append(payload[offset + 2 : end])
+        offset = end
     return kind, items
 
 

@@ -107,7 +107,7 @@ class ControlActor(Actor):
                 self._check_actors(Schedule(now))
             case _:
                 for event in self._dashboard.update(message, self.runtime.wall(), now):
-                    self._log(event)
+                    self._log_event(event)
                 if isinstance(message, m.LivenessChanged):
                     leader = node_id(message.leader)[:SHORT_ID_LENGTH] if message.leader else "none"
                     self.runtime.log("debug", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
@@ -223,12 +223,12 @@ class ControlActor(Actor):
         elif reply.result and reply.result.get("changed"):
             self.runtime.log("info", "changed", **change_fields(command.name, command.arguments, reply.result))
 
-    def _log(self, event: Event) -> None:
+    def _log_event(self, event: Event) -> None:
         fields = {"mesh": event.mesh, "node": event.node, "name": event.name, "code": event.code, "text": event.text}
-        self.runtime.log(_level(event), event.kind, **{name: value for name, value in fields.items() if value})
+        self.runtime.log(_log_level(event), event.kind, **{name: value for name, value in fields.items() if value})
 
 
-def _level(event: Event) -> str:
+def _log_level(event: Event) -> str:
     """Leader changes are logged at debug level, because they are routine and need no action."""
     if event.kind == "problem" and is_problem(event.code):
         return "warning"

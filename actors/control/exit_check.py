@@ -43,10 +43,10 @@ class ExitChecker:
         if not self._has_interfaces:
             done({"works": None, "problem": None, "notes": []})
             return
-        used = [(view, key) for view in self._dashboard.meshes.values() for key in self._exits_in_use(view)]
-        denials = [self._access_problem(view, wall) for view, _ in used]
-        with_ipv4 = [key for view, key in used if ipv4.LABEL in view.facts.annexes.get(key, {})]
-        if not used:
+        in_use = [(view, key) for view in self._dashboard.meshes.values() for key in self._exits_in_use(view)]
+        denials = [self._access_problem(view, wall) for view, _ in in_use]
+        with_ipv4 = [key for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
+        if not in_use:
             done(_failure(_NO_EXIT))
         elif all(denials) and denials[0] is not None:
             # `lasting` tells the client that retrying is useless.
@@ -57,7 +57,7 @@ class ExitChecker:
             done(_failure(Problem("busy", "too many tests of the exit node are running", "try again in a moment")))
         else:
             # An IPv6-only exit node answers no DNS queries. If one is in use, an IPv6 probe might go to it.
-            versions = (4, 6) if len(with_ipv4) == len(used) else (4,)
+            versions = (4, 6) if len(with_ipv4) == len(in_use) else (4,)
             exits = [node_id(key) for key in with_ipv4]
             Thread(target=self._probe, args=(versions, exits, done), name="exit probe", daemon=True).start()
 

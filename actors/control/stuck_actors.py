@@ -34,12 +34,12 @@ class _Progress(Struct):
     waited_seconds: float = 0.0
     """The time since the actor's thread has last run."""
 
-    def update(self, work: CurrentMessage) -> None:
-        used_seconds = work.cpu_seconds - self.last.cpu_seconds
+    def update(self, current: CurrentMessage) -> None:
+        used_seconds = current.cpu_seconds - self.last.cpu_seconds
         self.waited_seconds = 0.0 if used_seconds else self.waited_seconds + CHECK_SECONDS
         if used_seconds < IDLE_SHARE * CHECK_SECONDS:
             self.idle_seconds += CHECK_SECONDS
-        self.last = work
+        self.last = current
 
     @property
     def symptom(self) -> str:
@@ -67,11 +67,11 @@ class StuckActors:
         self._check_at = schedule.now + CHECK_SECONDS
         before, self._progress = self._progress, {}
         for slot, address in actors.items():
-            if (work := address.work) is not None:
-                key = slot, address.actor_id, work.number
+            if (current := address.work) is not None:
+                key = slot, address.actor_id, current.number
                 if key in before:
-                    before[key].update(work)
-                self._progress[key] = before.get(key) or _Progress(work, work)
+                    before[key].update(current)
+                self._progress[key] = before.get(key) or _Progress(current, current)
         self.found = [
             f"the actor {short_name(slot)} is stuck in the message {each.last.message}: {each.symptom}"
             for (slot, _, _), each in self._progress.items()

@@ -46,7 +46,7 @@ SHORT_NAMES_INTERVAL = 5.0
 """Seconds between two checks of the short names for conflicts."""
 SHORT_NAMES_DELAY = 0.5
 """Seconds from a change of the zone until such a check."""
-_ONLY_FALLBACK = RESOLVED_FALLBACK.problem(
+_RESOLVED_FALLBACK_NOTE = RESOLVED_FALLBACK.problem(
     "the names of members are in the hosts file, because systemd-resolved has only its FallbackDNS= servers, and "
     f"before version {FIXED_IN_VERSION} it would stop asking them if smeg-node registered there"
 )
@@ -72,11 +72,11 @@ class DnsActor(Actor):
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
-        fallback = FallbackMonitor(self._listening, self._log_resolved_error) if resolved else None
+        fallback = FallbackMonitor(self._bound_endpoints, self._log_resolved_error) if resolved else None
         self._resolved = ResolvedLinks(fallback=fallback) if fallback is not None else None
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._external = ExternalQueries(upstream, self._listening)
+        self._external = ExternalQueries(upstream, self._bound_endpoints)
         self._forwarded_count = 0
         self._short_names = ShortNameManager(
             self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered
@@ -85,6 +85,7 @@ class DnsActor(Actor):
         self._check = NameCheck(self, self._is_resolver_ready) if checks_resolver else None
         self._served_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         self._undecided: frozenset[str] = frozenset()
+        """The labels of DNS records whose conflict check as short names is still pending."""
         self._records_inputs: object = None
         """The cache key of `_served_records`, `_undecided` and the probes."""
         self._short_names_at = 0.0
@@ -97,7 +98,7 @@ class DnsActor(Actor):
         self._retry_at: float | None = None
         self._counts = 0, 0
         """The received and dropped queries, as last reported."""
-        self._count_at = 0.0
+        self._report_at = 0.0
 
     def begin(self, now: float) -> Iterable[Message]:
         self._listen(now)
@@ -145,7 +146,7 @@ class DnsActor(Actor):
 
     def problems(self) -> Iterable[Problem]:
         registration = self._resolved.problems if self._resolved is not None else ()
-        avoided = [_ONLY_FALLBACK] if self._avoids_resolved else []
+        avoided = [_RESOLVED_FALLBACK_NOTE] if self._avoids_resolved else []
         return (*self._bind_problems.values(), *registration, *avoided, *self._external.problems())
 
     def close(self) -> None:
@@ -157,7 +158,7 @@ class DnsActor(Actor):
         if self._resolved is not None:
             self._resolved.close()
 
-    def _listening(self) -> list[tuple[str, int]]:
+    def _bound_endpoints(self) -> list[tuple[str, int]]:
         return [(str(address), server.port) for address, server in self._servers.items()]
 
     def _log_resolved_error(self, error: str) -> None:
@@ -236,9 +237,9 @@ class DnsActor(Actor):
         if inputs != self._records_inputs:
             self._records_inputs = inputs
             self._served_records = frozenset(
-                (mesh.id, given) for mesh, given in self._zone.given_names() if self._servers
+                (mesh.id, record) for mesh, record in self._zone.given_names() if self._servers
             )
-            labels = (given.key for _, given in self._served_records if "." not in given.key and self._is_registered)
+            labels = (record.key for _, record in self._served_records if "." not in record.key and self._is_registered)
             self._undecided = self._decision.undecided(labels)
             if self._check is not None:
                 self._check.set_probes(
@@ -275,6 +276,6 @@ class DnsActor(Actor):
         endpoints = tuple(server.endpoint for server in self._servers.values())
         zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh) if not self._avoids_resolved)
         counts = self._responder.asked + self._forwarded_count, self._responder.dropped
-        if counts != self._counts and schedule.is_due(self._count_at):
-            self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
+        if counts != self._counts and schedule.is_due(self._report_at):
+            self._counts, self._report_at = counts, schedule.now + REPORT_INTERVAL
         return [m.DnsServed(endpoints, *self._counts, zones, self._external.lacks_upstream)]

@@ -71,7 +71,7 @@ class ContainerDnsActor(Actor):
         total = TokenBucket(RATE, BURST)
         self._rate_limit = TokenBuckets(RATE_PER_CONTAINER, BURST_PER_CONTAINER, total, _MAX_CONTAINERS)
         self._pending = PendingQueries()
-        self._waiting: dict[tuple[bytes, bool], list[OnAnswer]] = {}
+        self._in_flight: dict[tuple[bytes, bool], list[OnAnswer]] = {}
         """The callbacks of each upstream query in flight, by the query without its id, and whether it is TCP."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -152,19 +152,19 @@ class ContainerDnsActor(Actor):
                 self._ask(choice, raw, tcp, lambda answer: reply(choice.rewrite_answer(answer)), now)
 
     def _ask(self, to: ToResolvers | ToUpstream, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
-        """Coalesce equal queries. This also breaks the loop if the resolver is a container that asks this actor."""
+        """Forward a query unless an equal one is in flight. This also breaks loops via a resolver in a container."""
         key = raw[2:], tcp
 
         def finish(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):
                 self._upstream_health.record(to.query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
-            for receiver in self._waiting.pop(key):
+            for receiver in self._in_flight.pop(key):
                 receiver(answer)
 
-        if key in self._waiting:
-            self._waiting[key].append(done)
+        if key in self._in_flight:
+            self._in_flight[key].append(done)
             return
-        self._waiting[key] = [done]
+        self._in_flight[key] = [done]
         if isinstance(to, ToUpstream):
             self._forwarder.ask_by_links(self._upstream, to.query, raw, tcp, finish, now)
         else:

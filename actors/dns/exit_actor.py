@@ -57,7 +57,7 @@ CHECK_INTERVAL = 2.0
 RATE, BURST = 2000.0, 4000.0
 """The token bucket for all queries together, per second."""
 RATE_PER_CLIENT, BURST_PER_CLIENT = 500.0, 1000.0
-_MAX_USERS = 4096
+_MAX_CLIENTS = 4096
 """Source addresses that have a token bucket."""
 
 
@@ -102,7 +102,7 @@ class ExitDnsActor(Actor):
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         self._bound: dict[int, _BoundInterface] = {}
         """By interface index, which changes when an interface is recreated."""
-        self._rate_limit = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_USERS)
+        self._rate_limit = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_CLIENTS)
         self._pending = PendingQueries()
         self._check_at = 0.0
 
@@ -163,8 +163,10 @@ class ExitDnsActor(Actor):
         yield from self._forwarder.split_dns_health.problems()
         if self._upstream_health.is_down:
             servers = ", ".join(host for host, _ in self._resolvers())
-            askers = "the users of this exit node" if self._is_exit else "devices"
-            yield EXIT_NO_RESOLVER.problem(f"no DNS server of this host resolves the queries of {askers}: {servers}")
+            clients_text = "the users of this exit node" if self._is_exit else "devices"
+            yield EXIT_NO_RESOLVER.problem(
+                f"no DNS server of this host resolves the queries of {clients_text}: {servers}"
+            )
         if self._device_server is not None and self._device_server_health.is_down:
             message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
@@ -269,8 +271,8 @@ class ExitDnsActor(Actor):
             return None
         try:
             server = received.original_server()
-            aliases_another = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
-            if aliases_another or any(server in network for network in self._denied_networks):
+            is_alias = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
+            if is_alias or any(server in network for network in self._denied_networks):
                 return None
             return (str(server), PORT) if look_up(Packet(server, PORT)).kind == "unicast" else None
         except OSError as error:
@@ -296,10 +298,8 @@ def check_port(interface: str) -> None:
 
 
 def _cannot_listen(interface: str, port: int, error: OSError, is_exit: bool) -> Problem:
-    what = "this exit node cannot answer DNS queries"
-    if not is_exit:
-        what = "this peer cannot answer the DNS queries of devices"
-    message = f"{what} at port {port} of {interface}: {error.strerror}"
+    where = f"at port {port} of {interface}: {error.strerror}"
     if is_exit:
-        return EXIT_DNS_UNUSABLE.problem(message, port=port)
+        return EXIT_DNS_UNUSABLE.problem(f"this exit node cannot answer DNS queries {where}", port=port)
+    message = f"this peer cannot answer the DNS queries of devices {where}"
     return DEVICE_DNS_UNUSABLE.problem(message, "port", port=port)

@@ -1,7 +1,7 @@
 """Forwards this host's queries in split DNS domains that the mesh zone cannot answer.
 
 They go to the domain's own DNS server, or to the host's upstream servers. A `Scope` is a set of upstream servers for
-some domains, as in systemd-resolved.
+some domains, as in systemd-resolved. A domain is "accepted" once the host's owner has let a mesh serve it.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ NOTE_SECONDS = 300.0
 """How long `status` shows a failed upstream query."""
 CHECK_EVERY = 5.0
 """Seconds between two checks whether the upstream servers can be found."""
-_FAILED = "a query in an accepted domain has failed, because the mesh lacks the name, and"
+_PREAMBLE = "a query in an accepted domain has failed, because the mesh lacks the name, and"
 
 
 class ExternalQueries:
@@ -46,7 +46,7 @@ class ExternalQueries:
         self._configured = configured
         self._upstream = UpstreamReader(configured, own)
         self._check_at = 0.0
-        self._pending = 0
+        self._pending_count = 0
         self._repeats: Counter[tuple[str, int]] = Counter()
         """By name and type."""
         self._failure: Problem | None = None
@@ -54,10 +54,10 @@ class ExternalQueries:
 
     def forward(self, to: ToSplitDns | ToUpstream, received: ReceivedQuery, now: float) -> None:
         """Answer a query, now or later."""
-        if self._pending >= MAX_PENDING or self._repeats[_question(to.query)] >= MAX_REPEATS:
+        if self._pending_count >= MAX_PENDING or self._repeats[_question(to.query)] >= MAX_REPEATS:
             received.reply(empty_response(to.query, dns.rcode.SERVFAIL).to_wire())
             return
-        self._pending += 1
+        self._pending_count += 1
         if isinstance(to, ToSplitDns):
             self.forwarder.ask_split_dns(to, received.raw, received.tcp, partial(self._reply, received), now)
         else:
@@ -103,10 +103,10 @@ class ExternalQueries:
             self._reply(received, to.rewrite_answer(answer))
 
         def collect(answer: bytes | None) -> None:
-            if any(map(_has_name, answers)):
+            if any(map(_is_noerror, answers)):
                 return
             answers.append(answer)
-            if _has_name(answer):
+            if _is_noerror(answer):
                 finish(answer)
             elif len(answers) == len(asked):
                 negative = next(filter(is_resolved, answers), None)
@@ -124,14 +124,16 @@ class ExternalQueries:
         """None if only the network's own servers were asked, because those fail whenever the host is offline."""
         servers = [each for scope in asked for each in scope.servers if self._configured or is_on_this_host(each)]
         shown = ", ".join(f"{host} (port {port})" for host, port in servers)
-        return UPSTREAM_UNUSABLE.problem(f"{_FAILED} no usable answer came from {shown}", "silent") if servers else None
+        return (
+            UPSTREAM_UNUSABLE.problem(f"{_PREAMBLE} no usable answer came from {shown}", "silent") if servers else None
+        )
 
     def _show_failure(self, failure: Problem | None, now: float) -> None:
         if failure is not None:
             self._failure, self._shown_until = failure, now + NOTE_SECONDS
 
     def _reply(self, received: ReceivedQuery, answer: bytes) -> None:
-        self._pending -= 1
+        self._pending_count -= 1
         received.reply(answer)
 
 
@@ -142,12 +144,12 @@ def _no_server_problem(upstream: Upstream, scopes: list[Scope]) -> Problem:
         reason = f"it is not known which servers systemd-resolved asks: {upstream.error}"
     else:
         reason = "no upstream DNS server of this host is known"
-    return UPSTREAM_UNUSABLE.problem(f"{_FAILED} {reason}")
+    return UPSTREAM_UNUSABLE.problem(f"{_PREAMBLE} {reason}")
 
 
 def _question(query: dns.message.Message) -> tuple[str, int]:
     return dotted(labels_of(query.question[0].name)), query.question[0].rdtype
 
 
-def _has_name(answer: bytes | None) -> bool:
+def _is_noerror(answer: bytes | None) -> bool:
     return answer is not None and rcode_of(answer) is dns.rcode.NOERROR

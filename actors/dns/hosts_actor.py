@@ -62,6 +62,7 @@ class HostsActor(Actor):
         self._written_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         """The admins' DNS records that are in the file, each with its mesh id."""
         self._undecided: frozenset[str] = frozenset()
+        """The labels of DNS records whose conflict check as short names is still pending."""
         self._routed = RoutedIpv4()
         self._has_waited_for_resolver = False
         self._written_version = 0
@@ -80,7 +81,7 @@ class HostsActor(Actor):
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        out = self._write(schedule.now) if schedule.is_due(self._write_at) else []
+        out = self._update_file(schedule.now) if schedule.is_due(self._write_at) else []
         if self._check is not None:
             self._check.act(schedule)
         results = None if self._check is None else dict(self._check.results)
@@ -100,7 +101,7 @@ class HostsActor(Actor):
         self._short_names.close()
         self._routed.close()
 
-    def _write(self, now: float) -> Iterable[Message]:
+    def _update_file(self, now: float) -> Iterable[Message]:
         decision = self._short_names.decide(now)
         if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
             # Most resolvers answer at once. Wait once, to write a new member's FQDN and short name together.
@@ -132,13 +133,13 @@ class HostsActor(Actor):
         return self._report(decision)
 
     def _after_write(self, decision: Decision, clashing: list[Network], now: float) -> None:
-        zone, long_names = self._zone, {name for name, _ in self._zone.fqdn_entries()}
+        zone, fqdns = self._zone, {name for name, _ in self._zone.fqdn_entries()}
         self._written_records = frozenset(
-            (mesh.id, given)
-            for mesh, given in zone.given_names()
-            if usable(mesh.addresses_of(given.target), clashing) and (not given.is_outside or given.base in long_names)
+            (mesh.id, record)
+            for mesh, record in zone.given_names()
+            if usable(mesh.addresses_of(record.target), clashing) and (not record.is_outside or record.base in fqdns)
         )
-        self._undecided = decision.undecided(given.key for _, given in self._written_records if "." not in given.key)
+        self._undecided = decision.undecided(record.key for _, record in self._written_records if "." not in record.key)
         if self._check is not None:
             self._check.set_probes(self._probes(clashing), now)
 
@@ -159,16 +160,16 @@ class HostsActor(Actor):
     def _write_names(self, decision: Decision, clashing: list[Network], now: float) -> bool:
         """Returns False if another program has the file open. Raises `LocalError`."""
         meshes, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
-        long_names = [(name, usable(addresses, clashing)) for name, addresses in self._zone.fqdn_entries()]
+        fqdns = [(name, usable(addresses, clashing)) for name, addresses in self._zone.fqdn_entries()]
         names = without_addresses_in(clashing, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in decision.assigned.values()}
         # The first entry with a label gets the short name.
         names.sort(key=lambda entry: (entry[0], ids[entry[1]]) not in owners)
         withheld = {label for label, _, _ in names} - decision.assigned.keys()
         try:
-            return self._file.write(names, meshes, withheld, now, long_names=long_names)
+            return self._file.write(names, meshes, withheld, now, long_names=fqdns)
         except LocalError:
-            if long_names:
+            if fqdns:
                 # The privileged helper may have refused a name outside the mesh zone. Write the members' names anyway.
                 self._file.write(names, meshes, withheld, now)
             raise

@@ -52,7 +52,7 @@ class NameCheck:
         self._checks = ResolverChecks()
         self._probes: Mapping[str, Probe] = {}
         self._running: _Lookup | None = None
-        self._settings: object = None
+        self._resolver_settings: object = None
         self._poll_at = 0.0
 
     @property
@@ -60,7 +60,7 @@ class NameCheck:
         return self._checks.results
 
     def set_probes(self, probes: Mapping[str, Probe], now: float) -> None:
-        """`probes` are by domain. Only new domains are checked."""
+        """Set what to look up in each domain. Only new domains are checked."""
         self._probes = probes
         self._checks.set_domains(probes, now)
 
@@ -83,9 +83,9 @@ class NameCheck:
         if self._probes and schedule.is_due(self._poll_at, POLL_SLACK):
             self._poll_settings(schedule.now)
         if self._running is not None and not self._running.answer.empty():
-            ended, self._running = self._running, None
-            if not ended.is_outdated:
-                self._checks.record(ended.domain, _result(ended), schedule.now)
+            finished, self._running = self._running, None
+            if not finished.is_outdated:
+                self._checks.record(finished.domain, _take_result(finished), schedule.now)
         if self._running is None and (next_lookup := self._checks.next_lookup()) is not None:
             due_at, domain = next_lookup
             if due_at > schedule.now:
@@ -98,8 +98,8 @@ class NameCheck:
         uses_dns = any(probe.name_in_file is None for probe in self._probes.values())
         # A resolver on this host reads its own configuration when it restarts.
         settings = settings_fingerprint(), frozenset(dns_sockets() if uses_dns else ())
-        if settings != self._settings:
-            self._settings = settings
+        if settings != self._resolver_settings:
+            self._resolver_settings = settings
             self.restart(now)
 
     def _start(self, domain: str, probe: Probe) -> None:
@@ -114,7 +114,7 @@ class NameCheck:
         Thread(target=look_up, name="name check", daemon=True).start()
 
 
-def _result(lookup: _Lookup) -> m.CheckResult:
+def _take_result(lookup: _Lookup) -> m.CheckResult:
     found = lookup.answer.get()
     if any(address in network for address in found or () for network in lookup.probe.networks):
         return m.CheckResult.FOUND

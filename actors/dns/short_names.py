@@ -42,28 +42,28 @@ class ShortNameManager:
         except LocalError as error:
             actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
         self._owners = ShortNameOwners(self._saved, overrules_resolver)
-        self._unsaved: Problem | None = None
-        self._last: tuple[tuple[int, int], Decision] | None = None
+        self._save_problem: Problem | None = None
+        self._cached: tuple[tuple[int, int], Decision] | None = None
         """The zone revision of the last decision, and that decision."""
         self.awaits_resolver = False
         """Whether the last decision left out a new name because its lookup is still running."""
 
     def decide(self, now: float) -> Decision:
         """The decision for the zone's current members. It is cached, and saved when it changes."""
-        is_current_decision = self._owners.is_settled and self._unsaved is None and self._resolver.is_current(now)
-        if self._last is None or self._last[0] != self._zone.revision or not is_current_decision:
-            self._last = self._zone.revision, self._recompute(now)
-        return self._last[1]
+        is_current_decision = self._owners.is_settled and self._save_problem is None and self._resolver.is_current(now)
+        if self._cached is None or self._cached[0] != self._zone.revision or not is_current_decision:
+            self._cached = self._zone.revision, self._recompute(now)
+        return self._cached[1]
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
         """The message for `status` and for the containers' DNS. Call this once the names resolve."""
-        clashes, assigned = tuple(clashes), self._last[1].assigned if self._last is not None else {}
+        clashes, assigned = tuple(clashes), self._cached[1].assigned if self._cached is not None else {}
         lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
         in_force = {label: name.mesh for label, name in assigned.items() if name.long not in lost}
         # A clash of this node's own name is harmless. Only the zone can tell which name that is just after a rename.
         meshes = self._zone.started.values()
         of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))
-        return [m.ShortNamesDecided(self._source, of_others, self._unsaved, in_force)]
+        return [m.ShortNamesDecided(self._source, of_others, self._save_problem, in_force)]
 
     def close(self) -> None:
         self._resolver.close()
@@ -75,8 +75,8 @@ class ShortNameManager:
         names = [MemberName(label, ids[mesh], f"{label}.{mesh}.{apex}") for label, mesh, _ in entries]
         labels = {name.label for name in names}
         # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.
-        machines = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
-        lookups = self._resolver.refresh(labels, [*meshes, *machines], now)
+        host_addresses = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
+        lookups = self._resolver.refresh(labels, [*meshes, *host_addresses], now)
         has_new = bool(labels - self._owners.remembered.keys())
         decision = self._owners.decide(names, lookups, now, has_new and self._serves_dns())
         self.awaits_resolver = bool(labels - lookups.keys() - self._owners.remembered.keys())
@@ -89,6 +89,6 @@ class ShortNameManager:
             if bindings != self._saved:
                 write_bindings(self._path, bindings)
                 self._saved = dict(bindings)
-            self._unsaved = None
+            self._save_problem = None
         except LocalError as error:
-            self._unsaved = error.problem
+            self._save_problem = error.problem

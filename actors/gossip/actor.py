@@ -89,7 +89,7 @@ class GossipActor(Actor):
         self._unknown_senders = 0
         self._counted_at = self._count_at = 0.0
         self._queue = SendQueue(self._address_book.is_peer)
-        self._catch_ups = FlushBarriers(self._queue)
+        self._barriers = FlushBarriers(self._queue)
         self._heartbeats = UdpHeartbeats(self._address_book)
         self._only_udp_heartbeats = False
         """Whether only UDP heartbeats were sent or received since the last `act`. Then `settle` can skip `act`."""
@@ -119,7 +119,7 @@ class GossipActor(Actor):
         self.address.watch(always if self._heartbeats.is_polled else (*always, self._heartbeats.descriptor))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        out = self._slept_or_moved(
+        out = self._on_sleep_or_move(
             self._interruptions.note_wake_up(now, self.next_deadline(), suspended_seconds()), now
         )
         match message:
@@ -142,7 +142,7 @@ class GossipActor(Actor):
             case m.SendToKeyHolders():
                 self.outbox.send_on_all_connections(message, now)
             case m.CatchUp():
-                self._catch_ups.ask(message)
+                self._barriers.ask(message)
             case m.MonitoredMembers():
                 self.transport.close_stalled(self._links.monitored.set_monitored(message), now)
             case m.IsolationChanged():
@@ -170,7 +170,7 @@ class GossipActor(Actor):
             case m.MeshStopped(mesh):
                 self._send_all(now)
                 self.outbox.mesh_stopped(mesh)
-                self._catch_ups.mesh_stopped(mesh)
+                self._barriers.mesh_stopped(mesh)
                 self._address_book.mesh_stopped(mesh)
                 self._links.mesh_stopped(mesh)
                 self._search.mesh_stopped(mesh)
@@ -216,7 +216,7 @@ class GossipActor(Actor):
         before = {curve: self._address_book.endpoints_of(curve) for curve in self.transport.dialled()}
         self._address_book.members_changed(message)
         self._links.rtts.members_changed()
-        self._catch_ups.members_changed(message.mesh, message.with_hidden)
+        self._barriers.members_changed(message.mesh, message.with_hidden)
         self.transport.admit(self._address_book.curves)
         for curve, former in before.items():
             moved = self._address_book.endpoints_of(curve)
@@ -255,9 +255,9 @@ class GossipActor(Actor):
             self.transport.addresses_lost(gone, now)
         changes = self._addresses.take_changes()
         self._addresses.dial_tie_breaker(self.outbox, now)
-        return [*self._slept_or_moved(self._interruptions.addresses_read(self._addresses.local), now), *changes]
+        return [*self._on_sleep_or_move(self._interruptions.addresses_read(self._addresses.local), now), *changes]
 
-    def _slept_or_moved(self, message: m.SleptOrMoved | None, now: float) -> list[Message]:
+    def _on_sleep_or_move(self, message: m.SleptOrMoved | None, now: float) -> list[Message]:
         if message is None:
             return []
         self._only_udp_heartbeats = False
@@ -270,7 +270,7 @@ class GossipActor(Actor):
         return [message]
 
     def _has_backlog(self) -> bool:
-        return bool(self._queue) or self._catch_ups.has_pending or self.transport.pending()
+        return bool(self._queue) or self._barriers.has_pending or self.transport.pending()
 
     def _send_batch(self, now: float) -> None:
         if self._queue:
@@ -289,7 +289,7 @@ class GossipActor(Actor):
     def _read_and_send(self, now: float) -> list[Message]:
         """Read and send one batch only, because other actors get the results only when this method returns."""
         out: list[Message] = []
-        self._catch_ups.after_send(self.transport.fair_queue_round(), now)
+        self._barriers.after_send(self.transport.fair_queue_round(), now)
         batch = self.transport.receive(now)
         self._links.has_traffic |= bool(batch.messages)
         for inbound in batch.messages:
@@ -299,10 +299,10 @@ class GossipActor(Actor):
                 self._unknown_senders += 1
         out += self._handle_events(batch.events, now)
         # Each socket has either yielded a full batch or is drained.
-        answers = self._catch_ups.poll_replies(self._limits.batch, batch.more)
+        replies = self._barriers.poll_replies(self._limits.batch, batch.more)
         self._send_batch(now)
-        read_datagrams = self._heartbeats.read_now if answers else self._heartbeats.read
-        return [*out, *read_datagrams(self.transport, now), *answers]
+        read_datagrams = self._heartbeats.read_now if replies else self._heartbeats.read
+        return [*out, *read_datagrams(self.transport, now), *replies]
 
     def _route(self, inbound: Inbound, now: float) -> list[m.Received]:
         """Returns the message for the actors of its mesh, or nothing if it is consumed here. Raises `RemoteError`."""
@@ -310,7 +310,7 @@ class GossipActor(Actor):
         if inbound.arrived_at is not None:
             received = replace(received, arrived_at=inbound.arrived_at)
         if received.sender is not None:
-            self._catch_ups.heard(received.mesh, received.sender, inbound.arrived_at or now)
+            self._barriers.heard(received.mesh, received.sender, inbound.arrived_at or now)
         match received.channel:
             case m.Channel.TUNNEL:
                 if received.sender is not None:
@@ -360,7 +360,7 @@ class GossipActor(Actor):
                     pass
                 case AddressReported(curve, address):
                     if curve in self._address_book.curves:
-                        out += self._slept_or_moved(self._interruptions.address_reported(curve, address, now), now)
+                        out += self._on_sleep_or_move(self._interruptions.address_reported(curve, address, now), now)
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.take_changes()
                     self._addresses.dial_tie_breaker(self.outbox, now)

@@ -30,7 +30,7 @@ class FlushBarriers:
     def __init__(self, queue: SendQueue) -> None:
         self._queue = queue
         self._barriers: dict[str, _Barrier] = {}
-        self._heard: dict[str, dict[NodeKey, float]] = {}
+        self._last_heard: dict[str, dict[NodeKey, float]] = {}
 
     @property
     def has_pending(self) -> bool:
@@ -40,7 +40,7 @@ class FlushBarriers:
         self._barriers[message.mesh] = _Barrier(message.asked_at, self._queue.last_number)
 
     def heard(self, mesh: str, member: NodeKey, arrived_at: float) -> None:
-        self._heard.setdefault(mesh, {})[member] = arrived_at
+        self._last_heard.setdefault(mesh, {})[member] = arrived_at
 
     def after_send(self, connections: int, now: float) -> None:
         """Start counting reads for the barriers whose backlog is sent. `connections`: the length of one round."""
@@ -49,7 +49,7 @@ class FlushBarriers:
                 barrier.unread, barrier.sent_at = connections, now
 
     def poll_replies(self, messages: int, is_more_waiting: bool) -> list[m.CaughtUp]:
-        """Count `messages` as read, and complete barriers. The actor delivers waiting datagrams before the replies."""
+        """Count `messages` as read, and remove and answer the completed barriers. Deliver waiting datagrams first."""
         replies = []
         for mesh, barrier in list(self._barriers.items()):
             if barrier.unread is None:
@@ -57,14 +57,14 @@ class FlushBarriers:
             barrier.unread -= messages
             if barrier.unread <= 0 or not is_more_waiting:
                 del self._barriers[mesh]
-                replies.append(m.CaughtUp(mesh, barrier.asked_at, self._heard.pop(mesh, {}), barrier.sent_at))
+                replies.append(m.CaughtUp(mesh, barrier.asked_at, self._last_heard.pop(mesh, {}), barrier.sent_at))
         return replies
 
     def members_changed(self, mesh: str, members: Container[NodeKey]) -> None:
         """Forget former members. In an idle mesh, the next barrier may be far away."""
-        if heard := self._heard.get(mesh):
-            self._heard[mesh] = {member: at for member, at in heard.items() if member in members}
+        if heard := self._last_heard.get(mesh):
+            self._last_heard[mesh] = {member: at for member, at in heard.items() if member in members}
 
     def mesh_stopped(self, mesh: str) -> None:
         self._barriers.pop(mesh, None)
-        self._heard.pop(mesh, None)
+        self._last_heard.pop(mesh, None)

@@ -31,7 +31,7 @@ class UdpHeartbeats:
         self._datagrams = HeartbeatChannel()
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
-        self._reads = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)
+        self._read_limit = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)
         self.paused_until: float | None = None
         """Set while reads are batched: the monotonic time at which the actor has to call `read`."""
         self.is_polled = False
@@ -77,7 +77,7 @@ class UdpHeartbeats:
                 transport.send(each.curve, shared_mesh, HEARTBEAT.value, each.ack)
         self._read_at = now
         was_paused = self.paused_until is not None
-        should_pause = bool(senders) and (was_paused or not self._reads.take(now))
+        should_pause = bool(senders) and (was_paused or not self._read_limit.take(now))
         self.paused_until = now + PAUSE_SECONDS if should_pause else None
         if should_pause != was_paused:
             self._datagrams.set_polling_enabled(not should_pause)

@@ -26,8 +26,8 @@ class OwnAddresses:
         self._own = own
         self._address_book = address_book
         self._random = random
-        self._watch = AddressWatch()
-        self.descriptors = self._watch.descriptors
+        self._monitor = AddressWatch()
+        self.descriptors = self._monitor.descriptors
         self.discovery = AddressDiscovery()
         self.local = local_addresses()
         self.refresh_at = now + REFRESH_EVERY
@@ -39,7 +39,7 @@ class OwnAddresses:
 
     def check_kernel(self, now: float) -> None:
         """Refresh soon if the kernel reports that an address has changed."""
-        if self._watch.take_changed():
+        if self._monitor.take_changed():
             self.refresh_at = min(self.refresh_at, now + DEBOUNCE_SECONDS)
 
     def refresh(self, now: float) -> set[str]:
@@ -69,4 +69,4 @@ class OwnAddresses:
             outbox.dial(public_key, book.endpoints_of(public_key), now)
 
     def close(self) -> None:
-        self._watch.close()
+        self._monitor.close()

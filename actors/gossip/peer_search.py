@@ -26,7 +26,7 @@ from smeg.schedule import Schedule
 DIAL_EVERY = 4.0
 """Seconds between two rounds, in each of which up to `MAX_PEERS` are dialled."""
 MAX_PEERS = 8
-_RESULTS = {
+_RESULT_BY_REASON = {
     Reason.UNREACHABLE: DialResult.NO_ANSWER,
     Reason.REFUSED: DialResult.REFUSED,
     Reason.CLOSED: DialResult.OTHER_NODE,
@@ -88,15 +88,15 @@ class PeerSearch:
     def connect_failed(self, event: ConnectFailed, transport: Transport) -> None:
         for search in self._searches.values():
             peer = search.peers.get(event.curve)
-            if peer is not None and event.endpoint in peer.published and (result := self._result(event, transport)):
+            if peer is not None and event.endpoint in peer.published and (result := self._classify(event, transport)):
                 peer.was_connected = peer.is_silent = False
                 peer.results[event.endpoint] = result
 
-    def _result(self, event: ConnectFailed, transport: Transport) -> DialResult | None:
+    def _classify(self, event: ConnectFailed, transport: Transport) -> DialResult | None:
         """None if the endpoint was not tried."""
         if event.reason is Reason.ENDPOINT_IN_USE and transport.is_connected_to(event.endpoint):
             return DialResult.OTHER_NODE
-        result, host = _RESULTS.get(event.reason), event.endpoint.host
+        result, host = _RESULT_BY_REASON.get(event.reason), event.endpoint.host
         if result is not DialResult.NO_ANSWER:
             return result
         if not has_route(event.endpoint):

@@ -103,7 +103,7 @@ class SendQueue:
         self._for_members = _Mailboxes(MAX_MESSAGES, MAX_BYTES)
         self._for_non_members = _Mailboxes(MAX_MESSAGES_TO_NON_MEMBERS, MAX_BYTES_TO_NON_MEMBERS)
         self._peers: _Turns = OrderedDict()
-        self._few: _Turns = OrderedDict()
+        self._clients: _Turns = OrderedDict()
         self._broadcast: _Turns = OrderedDict()
         self._non_members: _Turns = OrderedDict()
         self.last_number = 0
@@ -129,7 +129,7 @@ class SendQueue:
         if not receivers:
             return
         self._for_members.add(_Entry(message, priority, number, dedup_key, receivers))
-        clients = self._few if len(receivers) <= FEW_RECEIVERS else self._broadcast
+        clients = self._clients if len(receivers) <= FEW_RECEIVERS else self._broadcast
         for receiver in receivers:
             (self._peers if self._is_peer(message.mesh, receiver) else clients).setdefault(receiver, number)
 
@@ -138,13 +138,13 @@ class SendQueue:
         taken: dict[_Entry, list[bytes]] = {}
         share = max(1, size // MIN_SHARE_DIVISOR)
         size -= self._take_turns(self._non_members, self._for_non_members, share, taken)
-        for turns in (self._peers, self._few, self._broadcast):
+        for turns in (self._peers, self._clients, self._broadcast):
             size -= self._take_turns(turns, self._for_members, max(share, size), taken)
         return [_addressed_to(taken[entry], entry.message) for entry in sorted(taken, key=lambda entry: entry.number)]
 
     def has_sent(self, number: int) -> bool:
         """Whether all messages to members up to this sequence number have left the queue."""
-        waiting = (next(iter(turns.values())) for turns in (self._peers, self._few, self._broadcast) if turns)
+        waiting = (next(iter(turns.values())) for turns in (self._peers, self._clients, self._broadcast) if turns)
         return not self._for_members.messages or all(oldest > number for oldest in waiting)
 
     def _take_turns(self, turns: _Turns, mailboxes: _Mailboxes, size: int, taken: dict[_Entry, list[bytes]]) -> int:

@@ -176,8 +176,8 @@ class Node(Actor):
             case m.Shutdown(m.Leftovers.NOTHING) if self._meshes.ephemeral():
                 self._meshes.leave_ephemeral()
                 self._leave_deadline = now + LEAVE_TIMEOUT_SECONDS
-            case m.Shutdown(stays):
-                self._shut_down(None, stays)
+            case m.Shutdown(leftovers):
+                self._shut_down(None, leftovers)
         return []
 
     def _publish_state(self, now: float) -> list[Message]:
@@ -268,7 +268,7 @@ class Node(Actor):
         if factory.gossip is None:
             return []
         factory.gossip = replace(factory.gossip, addresses=found.local)
-        factory.seen = found.seen
+        factory.observed_addresses = found.seen
         self.runtime.log("info", "addresses", own=" ".join(found.local), seen=" ".join(found.seen))
         return self._configure_records()
 
@@ -285,12 +285,12 @@ class Node(Actor):
             if self._factory.keys is None or not self._is_ready:
                 self._deferred.append(request)
                 return []
-            parts = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
-            return dispatch(CommandContext(request, now, *parts, self._devices, self._deferred.append))
+            helpers = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
+            return dispatch(CommandContext(request, now, *helpers, self._devices, self._deferred.append))
         except LocalError as error:
             return [m.Reply(request.request_id, problem=error.problem)]
 
-    # Failure and end.
+    # Failure and shutdown.
 
     def _actor_failed(self, failure: m.ActorFailed, now: float) -> list[Message]:
         slot = self._supervisor.slot_of(failure.actor_id)
@@ -317,17 +317,17 @@ class Node(Actor):
             self._shut_down(entry.problem)
         return replies
 
-    def _shut_down(self, problem: Problem | None, stays: m.Leftovers = m.Leftovers.NOTHING) -> None:
-        if stays is m.Leftovers.TUNNELS and self._factory.config.hooks.has_down_commands:
+    def _shut_down(self, problem: Problem | None, leftovers: m.Leftovers = m.Leftovers.NOTHING) -> None:
+        if leftovers is m.Leftovers.TUNNELS and self._factory.config.hooks.has_down_commands:
             # These hooks have to run before the daemon ends, and they only run when the interfaces are removed.
-            stays = m.Leftovers.NOTHING
+            leftovers = m.Leftovers.NOTHING
         if self._stop is None:
-            self._stop = StagedStop(self._supervisor, self._meshes, stays, problem)
+            self._stop = StagedStop(self._supervisor, self._meshes, leftovers, problem)
 
     def end(self) -> None:
         """Finish the shutdown. All other actors have stopped."""
         assert self._stop is not None, "only `act` stops this actor"
-        if self._stop.stays is m.Leftovers.TUNNELS and self._meshes:
+        if self._stop.leftovers is m.Leftovers.TUNNELS and self._meshes:
             self._factory.environment.remove_later()
         super().end()
         self._finished(self._stop.problem)

@@ -143,13 +143,13 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Me
     return context.to_mesh()
 
 
-def _change_names(context: CommandContext, arguments: InMesh) -> list[Message]:
+def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Message]:
     config = context.factory.config
     zones = tuple(mesh_zones(config, context.meshes.names()))
     return replace(context, request=replace(context.request, dns_zone=config.dns_zone, mesh_zones=zones)).to_mesh()
 
 
-HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOVE_NAME), _change_names))
+HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOVE_NAME), _change_dns_records))
 
 
 @handles(names.ACCEPT_DOMAIN)

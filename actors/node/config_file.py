@@ -6,7 +6,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from actors.node.node_name import delete_superseded_name
+from actors.node import node_name
 from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variable_warnings
@@ -47,15 +47,18 @@ class ConfigFile:
         self._text = ConfigText()
 
     def read(self) -> Config:
-        """Load the file, or the defaults if there is none, and reconcile the runtime overrides. Raises `LocalError`."""
+        """The file's settings, or the defaults if there is none, with the runtime overrides. Raises `LocalError`."""
         self._text = self.source.read()
-        config = _parse(self.source, self._text)
-        delete_superseded_name(config)
-        return with_overrides(config)
+        return with_overrides(_parse(self.source, self._text))
 
-    def read_again(self) -> Config:
-        """Like `read`, but a missing file is an error (`no-configuration`)."""
+    def delete_superseded_name(self) -> None:
+        """Delete the name saved by `smeg-cli rename`, if the file as last read sets a newer one."""
+        node_name.delete_superseded_name(_parse(self.source, self._text))
+
+    def reload(self) -> Config:
+        """Run `read` and `delete_superseded_name`. A missing file is an error here (`no-configuration`)."""
         config = self.read()
+        self.delete_superseded_name()
         if not self._text.path:
             default = self.source.default_files[0]
             hint = f"write one with `smeg-cli config init --output {default}`, then `smeg-cli reload`"
@@ -63,7 +66,7 @@ class ConfigFile:
         return config
 
     def check(self) -> list[str]:
-        """Raises `LocalError` for mistakes. Returns remarks on settings that are valid, but may be unintended."""
+        """Validate the file, and return warnings about valid but doubtful settings. Raises `LocalError`."""
         # Imported late, because a running daemon needs neither module.
         from smeg.config.lint import lint
         from smeg.edges.serving.known_meshes import known_meshes
@@ -72,5 +75,5 @@ class ConfigFile:
         config = self.source.parse(found)
         if os.geteuid() == 0 and belongs_to_daemon(config.state_dir):
             refuse_exposed_files(config, found.path)
-        notes = misspelt_variable_warnings(self.environ)
-        return notes + lint(found.text, found.path, known_meshes(config.control_socket)) if found.path else notes
+        file_warnings = lint(found.text, found.path, known_meshes(config.control_socket)) if found.path else []
+        return misspelt_variable_warnings(self.environ) + file_warnings

@@ -69,22 +69,22 @@ class ConfiguredJoin:
     def on_leave_requested(self, mesh: str) -> None:
         """Without a configured token, no marker is set: configuring one later shows that the user wants to rejoin."""
         if self._source:
-            self._set_marker(mesh, stays_out=True)
+            self._set_marker(mesh, no_rejoin=True)
 
     def on_mesh_ended(self, mesh: str, problem: Problem | None) -> None:
         if problem is not None and problem.code == "evicted":
-            self._set_marker(mesh, stays_out=True)
+            self._set_marker(mesh, no_rejoin=True)
 
     def on_mesh_started(self, mesh: str) -> None:
-        self._set_marker(mesh, stays_out=False)
+        self._set_marker(mesh, no_rejoin=False)
 
-    def _set_marker(self, mesh: str, stays_out: bool) -> None:
-        if stays_out == (mesh in self._no_rejoin):
+    def _set_marker(self, mesh: str, no_rejoin: bool) -> None:
+        if no_rejoin == (mesh in self._no_rejoin):
             return
         self._no_rejoin ^= {mesh}
         try:
             if (no_rejoin_markers := self._factory.environment.no_rejoin_markers) is not None:
-                no_rejoin_markers.save(mesh, stays_out)
+                no_rejoin_markers.save(mesh, no_rejoin)
         except LocalError as error:
             self._runtime.log("error", "not saved whether to join again", mesh=mesh, problem=str(error.problem))
 

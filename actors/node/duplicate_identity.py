@@ -37,7 +37,7 @@ class DuplicateIdentityHandler:
         self._configured_join = configured_join
         self._detector = DuplicateDetector(keys, runtime.random("twins"), runtime.now())
         self._has_disconnected = False
-        self._set_aside_at = 0.0
+        self._move_aside_at = 0.0
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -73,8 +73,8 @@ class DuplicateIdentityHandler:
             self._has_disconnected = True
             self._supervisor.retire((ActorKind.GOSSIP, ""), schedule.now)
         has_lasted = pause.answered_at >= pause.since + NEW_MEMBER_AFTER
-        if has_lasted and self._may_become_new_member() and schedule.is_due(self._set_aside_at):
-            self._set_aside_at = schedule.now + MOVE_ASIDE_RETRY
+        if has_lasted and self._may_become_new_member() and schedule.is_due(self._move_aside_at):
+            self._move_aside_at = schedule.now + MOVE_ASIDE_RETRY
             out.append(m.SetStateAside())
         return out
 
@@ -95,5 +95,5 @@ class DuplicateIdentityHandler:
             "publishes nothing"
         )
         if self._may_become_new_member():
-            return DUPLICATE_IDENTITY.problem(message, "joins")
-        return DUPLICATE_IDENTITY.problem(message, "admin" if self._has_admin_keys() else "waits")
+            return DUPLICATE_IDENTITY.problem(message, "will_join_as_new")
+        return DUPLICATE_IDENTITY.problem(message, "has_admin_keys" if self._has_admin_keys() else "paused")

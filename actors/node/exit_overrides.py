@@ -1,6 +1,7 @@
 """Handles the `exit` commands, which override at runtime whether this host uses or is an exit node.
 
 They refuse to contradict the configuration keys `exitUse` and `exitOffer`. Only `exit off` always works.
+`or_direct` turns the kill switch off, and `local_names` allows DNS queries to the LAN. `wall` is Unix time.
 """
 
 from __future__ import annotations
@@ -24,16 +25,16 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
         return replace(config, exit=override)
     is_same_exit = names_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
     if not is_same_exit or (or_direct, override.local_names) != (config.exit_or_direct, config.exit_local_names):
-        otherwise = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
-        raise set_in_configuration_error("exitUse", "the exit node of this host", otherwise)
+        alternative = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
+        raise set_in_configuration_error("exitUse", "the exit node of this host", alternative)
     return replace(config, exit=replace(config.exit, paused_until=0, turned_off=""))
 
 
 def _equivalent_command(config: Config) -> str:
     """The command line that has the same effect as the configured `exitUse`."""
-    words = {config.exit_use: config.exit_use != ANY_EXIT, "--or-direct": config.exit_or_direct}
-    words["--local-names"] = config.exit_local_names
-    return " ".join(["smeg-cli exit use", *(word for word, is_given in words.items() if is_given)])
+    words = [] if config.exit_use == ANY_EXIT else [config.exit_use]
+    flags = {"--or-direct": config.exit_or_direct, "--local-names": config.exit_local_names}
+    return " ".join(["smeg-cli exit use", *words, *(flag for flag, is_set in flags.items() if is_set)])
 
 
 def overridden_keys(config: Config) -> list[Problem]:

@@ -46,8 +46,8 @@ class ActorFactory:
         """None until the store has read the keys."""
         self.gossip: m.GossipReady | None = None
         """The port and addresses of the Gossip actor. None until that actor has started."""
-        self.seen: tuple[str, ...] = ()
-        """This host's addresses as other members observe them."""
+        self.observed_addresses: tuple[str, ...] = ()
+        """This host's public addresses, as other members report them."""
 
     @property
     def config(self) -> Config:
@@ -84,10 +84,10 @@ class ActorFactory:
     def make_core_actors(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
         """All actors of a mesh except its WireGuard device actor. These do no I/O."""
         runtime, mesh = self._runtime, stored.id
-        yield self._paths(mesh)
-        yield MembershipActor(runtime, mesh, self._membership(stored, origin))
-        yield HeartbeatActor(runtime, mesh, self._heartbeat(stored))
-        yield MeshActor(runtime, mesh, self._mesh(stored, origin, token))
+        yield self._paths_actor(mesh)
+        yield MembershipActor(runtime, mesh, self._membership_core(stored, origin))
+        yield HeartbeatActor(runtime, mesh, self._heartbeat_core(stored))
+        yield MeshActor(runtime, mesh, self._mesh_core(stored, origin, token))
 
     def make_interface_actor(
         self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED
@@ -97,9 +97,9 @@ class ActorFactory:
         configured = self.interface_configured(stored)
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
         # A new member does not wait for its firewall: the join must return with an address, and nobody knows its key.
-        awaits_guard = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
+        awaits_firewall = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
         device = InterfaceSettings(
-            ports, configured, environment.handshake_interval, stored.former, stored.worked, awaits_guard
+            ports, configured, environment.handshake_interval, stored.former, stored.worked, awaits_firewall
         )
         return environment.device(
             self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
@@ -118,7 +118,7 @@ class ActorFactory:
             config.hooks.with_variables(stored.id, stored.name, config.name),
         )
 
-    def _membership(self, stored: StoredMesh, origin: Origin) -> Membership:
+    def _membership_core(self, stored: StoredMesh, origin: Origin) -> Membership:
         runtime, keys = self._runtime, self._keys
         store = self.environment.document_store(stored.id)
         random = runtime.random(f"membership@{stored.id}")
@@ -131,7 +131,7 @@ class ActorFactory:
             stored.id, *own, store, random, runtime.wall, interval, stored.documents, has_others, recovery
         )
 
-    def _heartbeat(self, stored: StoredMesh) -> Heartbeat:
+    def _heartbeat_core(self, stored: StoredMesh) -> Heartbeat:
         config = self.config
         detection = DetectionConfig(
             config.heart_beat_interval,
@@ -143,14 +143,14 @@ class ActorFactory:
         dead_for = {prefix: self._runtime.wall() - since for prefix, since in stored.dead_since}
         return Heartbeat(stored.id, self._own, detection, self._runtime.random(f"heartbeat@{stored.id}"), dead_for)
 
-    def _paths(self, mesh: str) -> PathsActor:
+    def _paths_actor(self, mesh: str) -> PathsActor:
         runtime, identity, environment = self._runtime, self._keys.identity, self.environment
         random = runtime.random(f"paths@{mesh}")
         preshared = self.config.preshared_keys
         core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
         return PathsActor(runtime, mesh, core)
 
-    def _mesh(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:
+    def _mesh_core(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:
         runtime = self._runtime
         verifier = self.environment.verifier()
         random = runtime.random(f"mesh@{stored.id}")
@@ -162,14 +162,15 @@ class ActorFactory:
         mesh_config = config.for_mesh(stored.id, stored.name)
         discovers_address = config.ip_discovery == "peers" and not config.public_endpoint
         found = tuple(
-            PublicEndpoint(each) for each in (*(self.seen if discovers_address else ()), *self._gossip.addresses)
+            PublicEndpoint(each)
+            for each in (*(self.observed_addresses if discovers_address else ()), *self._gossip.addresses)
         )
         public = config.public_endpoint or found
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         configured = [each.host for each in config.public_endpoint]
         lan = lan_addresses(configured, self._gossip.addresses, config.gossip_address)
         # The endpoints may still change: no member has observed this host's address yet, or a port mapping may come.
-        provisional = (discovers_address and not self.seen) or config.port_mapping
+        provisional = (discovers_address and not self.observed_addresses) or config.port_mapping
         role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
         return MeshSettings(
             config.name,

@@ -128,15 +128,15 @@ class Meshes(dict[str, MeshEntry]):
     def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
         """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""
         former = _former_port(stored)
-        own = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
-        taken = {former, *own}
+        previous = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
+        taken = {former, *previous}
         for other in self.values():
             if other.stored.id != stored.id:
                 taken |= {other.port, other.stored.listen_port, _former_port(other.stored)}
         first = self._factory.config.wireguard_port
         free = [port for port in range(first, min(first + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
         # If no port is left, 0 lets the kernel choose one.
-        return (*own, *free[:PORTS_TRIED]) or (0,)
+        return (*previous, *free[:PORTS_TRIED]) or (0,)
 
     def started(self, started: m.MeshStarted) -> list[Message]:
         """Mark the mesh as up, and answer the request that has created or joined it."""

@@ -23,15 +23,15 @@ _OVERRIDE_FILE = "renamed"
 @precheck(RENAME)
 def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
     """Runs in the Control actor, which knows all members, before the command is forwarded."""
-    name, own = _validated_label(arguments["name"]), query.dashboard.node
+    name, own_key = _validated_label(arguments["name"]), query.dashboard.node
     for view in query.dashboard.meshes.values():
-        if own in view.table and view.table[own].record.name == name:
+        if own_key in view.table and view.table[own_key].record.name == name:
             continue
         view.facts.settings.dns_records.check_is_free(name, view.name)
-        if any(client.name == name for _, client in view.facts.at(query.wall).devices.values()):
+        if any(device.name == name for _, device in view.facts.at(query.wall).devices.values()):
             raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
         for key, member in view.table.items():
-            if key != own and name in (member.record.name, member.record.profile.alias):
+            if key != own_key and name in (member.record.name, member.record.profile.alias):
                 holder = node_id(key)[:SHORT_ID_LENGTH]
                 kind = "name of" if name == member.record.name else f"alias of {member.record.name},"
                 hint = "choose another name"
@@ -43,8 +43,8 @@ def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
 def rename(config: Config, arguments: RenameRequest, wall: int) -> tuple[Config, Renamed]:
     name, configured = _validated_label(arguments["name"]), _configured_name(config)
     replaces = "" if name == configured else configured
-    answer = Renamed(name=name, former=config.name, replaces=replaces, changed=name != config.name)
-    return replace(config, name=name), answer
+    response = Renamed(name=name, former=config.name, replaces=replaces, changed=name != config.name)
+    return replace(config, name=name), response
 
 
 def _validated_label(text: str) -> str:

@@ -81,8 +81,8 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         actors[ActorKind.CONTAINER_DNS] = OptionalActor(
             lambda _: ContainerDnsActor(runtime, *names), (*names, *has_short_names)
         )
-    table = None if config.has_interfaces else DryRunRulesTable
-    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
+    dry_run = None if config.has_interfaces else DryRunRulesTable
+    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), dry_run))
     return actors
 
 

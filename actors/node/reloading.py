@@ -113,8 +113,8 @@ class ReloadHandler:
     def _apply_domains(self, request_id: int, domain: str, wanted: Config, now: float) -> list[Message]:
         change = compare(self._factory.config, wanted)
         out = self._apply(change, self._environment_for(change), now)
-        answer = ChangedDomain(domain=domain, changed=bool(change.at_once))
-        return [*out, *self.domain_state(), m.Reply(request_id, answer)]
+        response = ChangedDomain(domain=domain, changed=bool(change.at_once))
+        return [*out, *self.domain_state(), m.Reply(request_id, response)]
 
     def domain_state(self) -> list[Message]:
         """The state message with the accepted split DNS domains. A simulated host serves no DNS, and sends none."""
@@ -134,8 +134,8 @@ class ReloadHandler:
         config = self._factory.config
         if not config.exit.paused_until:
             return []
-        left = config.exit.paused_until - self._runtime.wall()
-        if 0 < left <= LONGEST_PAUSE:
+        seconds_left = config.exit.paused_until - self._runtime.wall()
+        if 0 < seconds_left <= LONGEST_PAUSE:
             # Poll the wall clock, because the monotonic clock stops during suspend.
             schedule.wake_at(schedule.now + 1.0)
             return []

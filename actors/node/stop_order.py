@@ -46,9 +46,9 @@ TUNNEL_OWNERS = frozenset({ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS})
 
 
 class StagedStop:
-    def __init__(self, supervisor: Supervisor, meshes: Meshes, stays: m.Leftovers, problem: Problem | None) -> None:
-        """`stays`: what to leave for the next daemon. `problem`: why the daemon exits; None for a signal."""
-        self.stays = stays
+    def __init__(self, supervisor: Supervisor, meshes: Meshes, leftovers: m.Leftovers, problem: Problem | None) -> None:
+        """`leftovers`: what to leave for the next daemon. `problem`: why the daemon exits; None for a signal."""
+        self.leftovers = leftovers
         self.problem = problem
         self._supervisor = supervisor
         self._meshes = meshes
@@ -71,19 +71,19 @@ class StagedStop:
     def _stop(self, kinds: tuple[ActorKind, ...], deadline: float) -> None:
         """Idempotent, because the supervisor sends nothing to an actor that is already stopping."""
         for kind, mesh in self._slots(kinds):
-            if kind is ActorKind.HEARTBEAT and self.stays is not m.Leftovers.NOTHING:
+            if kind is ActorKind.HEARTBEAT and self.leftovers is not m.Leftovers.NOTHING:
                 self._supervisor.tell((kind, mesh), m.Restarting())
-        if self._releases(kinds):
+        if self._should_release(kinds):
             self._supervisor.release(self._slots(kinds))
             if ActorKind.WIREGUARD_DEVICE in kinds:
                 self._meshes.remove_interfaces(deadline)
         self._supervisor.stop(self._slots(kinds), deadline)
 
-    def _releases(self, kinds: tuple[ActorKind, ...]) -> bool:
+    def _should_release(self, kinds: tuple[ActorKind, ...]) -> bool:
         """Whether the actors of this stage remove their external state."""
-        if self.stays is m.Leftovers.TUNNELS:
+        if self.leftovers is m.Leftovers.TUNNELS:
             return TUNNEL_OWNERS.isdisjoint(kinds)
-        return self.stays is m.Leftovers.NOTHING
+        return self.leftovers is m.Leftovers.NOTHING
 
     def _slots(self, kinds: tuple[ActorKind, ...]) -> list[Slot]:
         return [(kind, mesh) for kind, mesh in self._supervisor.slots if kind in kinds]

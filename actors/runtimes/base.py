@@ -35,7 +35,7 @@ class Actor(Scheduled):
         self.address = runtime.address(self)
         self._inbox_turn = InboxTurn(self.address)
         self._registry: ActorRegistry | None = None
-        self._early: list[Message] = []
+        self._early_messages: list[Message] = []
         """Messages that came before the first `ActorRegistry`, without which this actor cannot send."""
         self._states: dict[StateKey, Message] = {}
         """The newest state of each kind that this actor has sent."""
@@ -77,7 +77,7 @@ class Actor(Scheduled):
                 self.release()
             case _ if self._registry is None:
                 # The sender was started earlier than this actor, which cannot send any answers yet.
-                self._early.append(message)
+                self._early_messages.append(message)
             case _:
                 self._deliver(message, now)
         if self._registry is not None:
@@ -146,7 +146,7 @@ class Actor(Scheduled):
         self._registry = registry
         if before is None:
             self.emit(self.begin(now))
-            early, self._early = self._early, []
+            early, self._early_messages = self._early_messages, []
             for message in early:
                 self._deliver(message, now)
             return

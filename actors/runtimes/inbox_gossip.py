@@ -99,9 +99,8 @@ def _is_join(message: Gossip) -> bool:
 
 
 def _size(message: Gossip) -> int:
-    return len(message.payload) + OVERHEAD_BYTES * (
-        len(message.senders) if isinstance(message, m.HeartbeatsReceived) else 1
-    )
+    count = len(message.senders) if isinstance(message, m.HeartbeatsReceived) else 1
+    return len(message.payload) + OVERHEAD_BYTES * count
 
 
 def _members(message: Gossip) -> tuple[bytes | None, ...]:

@@ -36,7 +36,7 @@ MAX_INLINE_MESSAGES = 4
 
 
 class _ThisThread(threading.local):
-    is_helper = False
+    runs_gossip_inline = False
     deferred_gossip: ThreadInbox | None = None
     """The Gossip actor's inbox, if this thread has put a message into it without waking its thread."""
 
@@ -51,20 +51,20 @@ class ThreadInbox:
         self.actor_id = 0
         self.alive = True
         self._actor = actor
-        self._running = threading.Lock()
+        self._run_lock = threading.Lock()
         """Held by the thread that runs the actor."""
         self._deadline = inf
         self._descriptors: tuple[int, ...] = ()
         self._epoll = select.epoll()
-        self._wake_up: int | None = None
+        self._eventfd: int | None = None
         """An eventfd. None before the actor's start and after its end."""
-        self._wake_up_lock = threading.Lock()
+        self._eventfd_lock = threading.Lock()
         self._lock = threading.Lock()
         """Guards the attributes below."""
         self._inbox = WaitingMessages()
         self._sleeps_until = -inf
         """When the actor's thread wakes up by itself. `-inf` while it is awake."""
-        self._taken = 0
+        self._messages_taken = 0
         self._handling: tuple[str, int] | None = None
         """The type of the message in progress, and the CPU clock id of the thread that handles it."""
 
@@ -84,16 +84,16 @@ class ThreadInbox:
             if self._handling is None:
                 return None
             message, clock = self._handling
-            return CurrentMessage(self._taken, message, time.clock_gettime(clock))
+            return CurrentMessage(self._messages_taken, message, time.clock_gettime(clock))
 
     def tell(self, message: Message) -> None:
-        if self._wake_up is None or not self.alive:
+        if self._eventfd is None or not self.alive:
             return
         with self._lock:
             self._inbox.put(message)
         if (
             self._actor.kind is ActorKind.GOSSIP
-            and _this_thread.is_helper
+            and _this_thread.runs_gossip_inline
             and _this_thread.deferred_gossip in (None, self)
         ):
             _this_thread.deferred_gossip = self
@@ -114,34 +114,34 @@ class ThreadInbox:
 
     def open(self) -> None:
         """Accept messages from now on."""
-        self._wake_up = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
+        self._eventfd = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
         # Edge-triggered: each write wakes the thread, so the eventfd is never read.
-        self._epoll.register(self._wake_up, select.EPOLLIN | select.EPOLLET)
+        self._epoll.register(self._eventfd, select.EPOLLIN | select.EPOLLET)
 
     def run(self) -> None:
         """Run the actor on this thread until it has ended."""
-        assert self._wake_up is not None, "the inbox is open"
-        _this_thread.is_helper = self._actor.kind in INLINE_RUNNERS
+        assert self._eventfd is not None, "the inbox is open"
+        _this_thread.runs_gossip_inline = self._actor.kind in INLINE_RUNNERS
         while self.alive:
             ready = self._wait()
-            with self._running:
+            with self._run_lock:
                 self._add_events(ready)
                 self._handle_waiting()
             if (gossip := _this_thread.deferred_gossip) is not None:
                 _this_thread.deferred_gossip = None
                 gossip.run_inline()
-        with self._running, self._wake_up_lock:
+        with self._run_lock, self._eventfd_lock:
             self._epoll.close()
-            os.close(self._wake_up)
-            self._wake_up = None
+            os.close(self._eventfd)
+            self._eventfd = None
 
     def run_inline(self) -> None:
         """Run the actor on the calling thread if it is idle and has little to do. Leave the rest to its own thread."""
-        if self.waiting <= MAX_INLINE_MESSAGES and self._running.acquire(blocking=False):
+        if self.waiting <= MAX_INLINE_MESSAGES and self._run_lock.acquire(blocking=False):
             try:
                 self._handle_waiting()
             finally:
-                self._running.release()
+                self._run_lock.release()
         self.wake_by(self._deadline if self.alive and not self.waiting else 0.0)
 
     def wake_by(self, at: float) -> None:
@@ -151,9 +151,9 @@ class ThreadInbox:
                 return
             self._sleeps_until = -inf
         # Write outside `_lock`, on which the woken thread would block at once.
-        with self._wake_up_lock:
-            if self._wake_up is not None:
-                os.eventfd_write(self._wake_up, 1)
+        with self._eventfd_lock:
+            if self._eventfd is not None:
+                os.eventfd_write(self._eventfd, 1)
 
     def _wait(self) -> list[tuple[int, int]]:
         """Wait for a message, a descriptor or the deadline. Returns the events of `epoll`."""
@@ -186,7 +186,7 @@ class ThreadInbox:
                 if not self.alive or not self._inbox:
                     return
                 message = self._inbox.take()
-                self._taken += 1
+                self._messages_taken += 1
                 self._handling = type(message).__name__, clock
             try:
                 self._actor.receive(message)

@@ -102,11 +102,11 @@ class VirtualInbox:
             self._scheduled = True
             self._host.runtime._ready.append(self)
 
-    def _wait_for(self, processor: Processor) -> None:
+    def _wait_for_cpu(self, processor: Processor) -> None:
         wait = processor.wait_of(self.actor)
         self._is_busy = wait > 0
         if self._is_busy:
-            self._host.runtime.call(self._host.runtime.time + wait, self._wait_for, processor)
+            self._host.runtime.call(self._host.runtime.time + wait, self._wait_for_cpu, processor)
         elif not self._scheduled and self._waiting:
             self._schedule()
 
@@ -160,7 +160,7 @@ class VirtualInbox:
                 self._is_tick_waiting &= type(message) is not Tick
                 processor.handled(self.actor, message)
                 self.actor.receive(message)
-                self._wait_for(processor)
+                self._wait_for_cpu(processor)
         if not self.alive:
             self._waiting.clear()
 
@@ -182,7 +182,7 @@ class VirtualHost:
         """None if messages take no virtual time."""
         self._inboxes: list[VirtualInbox] = []
         self._entropy: Random | None = None
-        self._generators = 0
+        self._generator_count = 0
         """The number of random generators made so far. It gives each a seed of its own."""
 
     def now(self) -> float:
@@ -200,8 +200,8 @@ class VirtualHost:
         return WALL_START + math.floor(self.runtime.time + self.wall_error)
 
     def random(self, name: str) -> Random:
-        self._generators += 1
-        return Random(f"{self.runtime.seed}/{self.name}/{name}/{self._generators}")
+        self._generator_count += 1
+        return Random(f"{self.runtime.seed}/{self.name}/{name}/{self._generator_count}")
 
     def entropy(self, size: int) -> bytes:
         if self._entropy is None:
@@ -295,23 +295,22 @@ class VirtualRuntime:
         heappush(self._events, (time, next(self._event_numbers), event, argument))
 
     def run(self, until: float, stop: Callable[[], bool] | None = None) -> bool:
-        """Run until the virtual time `until`, or until `stop()` is true between two instants. Returns whether it was
-        true.
+        """Run until the virtual time `until`, or until `stop()` is true between two instants. Returns `stop()`.
 
         Raises an exception for the first failure of an actor, and if timers keep firing while no time passes.
         """
-        collecting = gc.isenabled()
+        was_gc_enabled = gc.isenabled()
         # Hardly any object here is in a reference cycle, and searching for cycles takes as long as everything else.
         gc.disable()
         try:
             return self._run(until, stop)
         finally:
-            if collecting:
+            if was_gc_enabled:
                 gc.enable()
 
     def _run(self, until: float, stop: Callable[[], bool] | None) -> bool:
         events, ready = self._events, self._ready
-        rounds = 0
+        events_at_once = 0
         while True:
             if ready:
                 self._drain()
@@ -323,10 +322,10 @@ class VirtualRuntime:
             time, _, call, argument = heappop(events)
             if time > self.time:
                 self.time = time
-                rounds = 0
+                events_at_once = 0
             else:
-                rounds += 1
-                if rounds > MAX_EVENTS_AT_ONCE:
+                events_at_once += 1
+                if events_at_once > MAX_EVENTS_AT_ONCE:
                     raise RuntimeError(
                         f"time stands still at {self.time:.3f} s, seed {self.seed}: a deadline lies in the past"
                     )

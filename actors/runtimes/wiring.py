@@ -231,7 +231,7 @@ BY_CHANNEL: Mapping[m.Channel, ActorKind] = {
     m.Channel.DIAL_BACK: ActorKind.MESH,
     m.Channel.JOIN: ActorKind.MEMBERSHIP,
     m.Channel.WELCOME: ActorKind.MESH,
-    m.Channel.TWINS: ActorKind.NODE,
+    m.Channel.TWINS: ActorKind.NODE,  # Duplicate identity detection.
 }
 
 STATES = frozenset(

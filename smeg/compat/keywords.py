@@ -13,10 +13,10 @@ R = TypeVar("R")
 def with_former_keyword(former: str, present: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
     def decorate(function: Callable[P, R]) -> Callable[P, R]:
         @wraps(function)
-        def by_either_name(*args: Any, **kwargs: Any) -> R:
+        def wrapper(*args: Any, **kwargs: Any) -> R:
             renamed = {present: kwargs.pop(former)} if former in kwargs else {}
             return function(*args, **kwargs, **renamed)
 
-        return by_either_name
+        return wrapper
 
     return decorate

@@ -46,7 +46,7 @@ def with_domain(accepted: Mapping[str, str], domain: str, mesh: str) -> dict[str
 
 
 def after_accepting(config: Config, meshes: Mapping[str, str], domain: str, mesh: str, read_saved: Reader) -> Outcome:
-    """Raises `LocalError`."""
+    """The result of accepting `domain` for `mesh`. Raises `LocalError` if it is reserved or configured otherwise."""
     if domain == config.dns_zone or closest(domain, mesh_zones(config, meshes)):
         raise LocalError("bad-argument", f"{domain} is reserved for the zones of meshes", "use another domain")
     if configured_mesh := config.domains_by_key(meshes).get(domain):
@@ -59,7 +59,7 @@ def after_accepting(config: Config, meshes: Mapping[str, str], domain: str, mesh
 
 
 def after_declining(config: Config, meshes: Mapping[str, str], domain: str, read_saved: Reader) -> Outcome:
-    """Raises `LocalError`."""
+    """The result of declining `domain`. Raises `LocalError` if the configuration or a parent domain accepts it."""
     configured = config.domains_by_key(meshes)
     if domain in configured:
         raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")

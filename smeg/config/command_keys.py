@@ -35,8 +35,8 @@ class ConfiguredShare(NamedTuple):
     """The mapped subnet (1:1 NAT) under which members also reach the network. Empty for the default."""
     site: str = ""
     """The name that tells equal subnets at different locations apart. Empty for the name of this node."""
-    translate: bool = True
-    both_ways: bool = False
+    translate: bool = True  # Whether to apply source NAT.
+    both_ways: bool = False  # Whether hosts in the subnet may open connections into the mesh.
 
     def request(self, node_name: str) -> ShareRequest:
         """The arguments of the equivalent `share` command."""
@@ -60,7 +60,7 @@ def share(value: str | None) -> ConfiguredShare:
 
 
 def share_with_options(options: Options) -> ConfiguredShare:
-    _check_names(options, ["network"], ["as", "site", "translate", "bothWays"])
+    _check_option_names(options, ["network"], ["as", "site", "translate", "bothWays"])
     entry = ConfiguredShare(
         _required(options, "network", _network),
         _optional(options, "as", lambda value: str(_network(value)), ""),
@@ -101,7 +101,7 @@ def service(value: str | None) -> Service:
 
 
 def service_with_options(options: Options) -> Service:
-    _check_names(options, ["name", "port"], ["protocol", "text"])
+    _check_option_names(options, ["name", "port"], ["protocol", "text"])
     texts = options.get("text") or []
     return Service(
         _required(options, "name", normalised_text).lower(),
@@ -144,7 +144,7 @@ def exit_choice(value: str | None) -> str:
         return text
 
 
-def _check_names(options: Options, required: list[str], optional: list[str]) -> None:
+def _check_option_names(options: Options, required: list[str], optional: list[str]) -> None:
     if unknown := [name for name in options if name not in (*required, *optional)]:
         raise ValueError(f"is a mapping with {short_repr(unknown[0])} (its keys are {', '.join(required + optional)})")
     if missing := [name for name in required if name not in options]:

@@ -2,32 +2,32 @@
 
 from collections.abc import Mapping
 
-_OWN_KEYS = "nodes create their own keys, and members join with `smeg-cli invite` and `join-mesh`"
-_SELF_PACED = "gossip paces itself; repairInterval sets how often nodes compare their state"
-_LIVENESS = "use heartBeatInterval: a member that misses three is pruned, but stays a member"
+_NO_CERTIFICATES_ADVICE = "nodes create their own keys, and members join with `smeg-cli invite` and `join-mesh`"
+_GOSSIP_ADVICE = "gossip paces itself; repairInterval sets how often nodes compare their state"
+_LIVENESS_ADVICE = "use heartBeatInterval: a member that misses three is pruned, but stays a member"
 
 NO_LONGER_USED: Mapping[str, str] = {
-    "certificatePath": _OWN_KEYS,
-    "privateKeyPath": _OWN_KEYS,
-    "caCertificatePath": _OWN_KEYS,
-    "skipCertVerification": f"{_OWN_KEYS}; checks cannot be skipped",
+    "certificatePath": _NO_CERTIFICATES_ADVICE,
+    "privateKeyPath": _NO_CERTIFICATES_ADVICE,
+    "caCertificatePath": _NO_CERTIFICATES_ADVICE,
+    "skipCertVerification": f"{_NO_CERTIFICATES_ADVICE}; checks cannot be skipped",
     "gRPCPort": "use gossipPort",
-    "clusterSize": _SELF_PACED,
+    "clusterSize": _GOSSIP_ADVICE,
     "syncRate": "use repairInterval",
-    "interClusterChance": _SELF_PACED,
-    "branchRate": _SELF_PACED,
-    "infectionCount": _SELF_PACED,
+    "interClusterChance": _GOSSIP_ADVICE,
+    "branchRate": _GOSSIP_ADVICE,
+    "infectionCount": _GOSSIP_ADVICE,
     "keepAliveTime": "use heartBeatInterval",
     "timeout": "use the --timeout of smeg-cli",
-    "pruneTime": _LIVENESS,
-    "deadTime": _LIVENESS,
+    "pruneTime": _LIVENESS_ADVICE,
+    "deadTime": _LIVENESS_ADVICE,
     "profile": "it has no replacement; remove the line",
     "stubWg": "use `backend: dry-run`",
     "baseConfiguration": "move the keys inside it to the top level",
-    "branch": _SELF_PACED,
+    "branch": _GOSSIP_ADVICE,
     "heartBeatTime": "use heartBeatInterval",
     "pullInterval": "use repairInterval",
-    "syncInterval": _SELF_PACED,
+    "syncInterval": _GOSSIP_ADVICE,
 }
 """The obsolete keys of smegd, each with advice for the user."""
 

@@ -43,7 +43,7 @@ from smeg.config.values import (
     token_path,
     zone,
 )
-from smeg.dns_labels import LABEL_RULE as NAME_WORDS
+from smeg.dns_labels import LABEL_RULE
 from smeg.documents.profile import MAX_SERVICES, Service
 from smeg.domains import MAX_DOMAINS
 from smeg.model.host_setup.hooks import MAX_COMMANDS, Command
@@ -66,6 +66,7 @@ MAX_PUBLIC_ENDPOINTS = 8
 MAX_ADVERTISED = 64
 MAX_RULES = 256
 MAX_TARGETS = 4
+MAX_DNS_ADDRESSES = 4
 MAX_SHARDS = 256
 MAX_MESHES = 256
 
@@ -85,7 +86,7 @@ class FileConfig:
         "The folder in which the daemon creates its control socket (mode 0700). It must differ from stateDir.",
         default="/run/smegmesh for root, else $XDG_RUNTIME_DIR/smegmesh", restart=True)]
     name: Annotated[str, Key(
-        ValueType(f"a name: {NAME_WORDS}", label), "The node's name, as the other members see it.",
+        ValueType(f"a name: {LABEL_RULE}", label), "The node's name, as the other members see it.",
         default="the host name")]
     control_group: Annotated[str, Key(
         ValueType("the name of a group", group),
@@ -267,7 +268,7 @@ class FileConfig:
     # DNS.
 
     alias: Annotated[str, Key(
-        ValueType(f"a name: {NAME_WORDS}", command_keys.optional_label),
+        ValueType(f"a name: {LABEL_RULE}", command_keys.optional_label),
         "A second name of this node, as with `smeg-cli put-alias`.", default="none", each_mesh=True,
     )] = field(default="", kw_only=True)
     services: Annotated[tuple[Service, ...], Key(
@@ -277,8 +278,8 @@ class FileConfig:
         max_values=MAX_SERVICES, each_mesh=True)] = field(default=(), kw_only=True)
     dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(
         ValueType("a loopback or unique local IP address, or a list of them", private_address),
-        f"The addresses at which this node answers DNS queries; at most {MAX_TARGETS}. Use ::1 for this host.",
-        max_values=MAX_TARGETS)] = ()
+        f"The addresses at which this node answers DNS queries; at most {MAX_DNS_ADDRESSES}. Use ::1 for this host.",
+        max_values=MAX_DNS_ADDRESSES)] = ()
     dns_port: Annotated[int, Key(
         number_in(0, 65535),
         "The UDP and TCP port for DNS. 0 means any free port. Port 53 needs root or the capability NET_BIND_SERVICE.",
@@ -291,9 +292,9 @@ class FileConfig:
     )] = "smeg"
     dns_upstream: Annotated[tuple[PublicEndpoint, ...], Key(
         ValueType("an IP address, with or without a port ([address]:port for IPv6), or a list of them", dns_server),
-        f"The upstream DNS servers for the public names in accepted domains; at most {MAX_TARGETS}. A host with "
+        f"The upstream DNS servers for the public names in accepted domains; at most {MAX_DNS_ADDRESSES}. A host with "
         "dnsmasq or unbound needs this key.",
-        default="the servers of this host", max_values=MAX_TARGETS)] = field(default=(), kw_only=True)
+        default="the servers of this host", max_values=MAX_DNS_ADDRESSES)] = field(default=(), kw_only=True)
     device_dns: Annotated[tuple[PublicEndpoint, ...], Key(
         ValueType("an IP address, with or without a port ([address]:port for IPv6)", dns_server),
         "The DNS server, such as a Pi-hole, that this peer asks when its devices look up names outside the meshes.",

@@ -43,7 +43,7 @@ EXIT_WARNING = (
 _EXTERNAL_DISCOVERY = ("public", "dns")
 """Values of `ipDiscovery` with which the predecessor asked an outside service."""
 _KEYS = {key.name: key for key in KEYS}
-_NEW_KEYS = {*_KEYS, MESHES} - {
+_SMEGMESH_ONLY_KEYS = {*_KEYS, MESHES} - {
     "role", "publicEndpoint", "advertiseRoutes", "advertiseDefaults", "keepAliveWg", "logLevel", "heartBeatInterval",
     "ipDiscovery", "preUp", "postUp", "preDown", "postDown"
 }  # fmt: skip
@@ -74,18 +74,18 @@ class Translation:
 def is_predecessor_file(text: str) -> bool:
     """Whether a file has keys that only smegd knew, and none that only smegmesh knows."""
     try:
-        names = {name for _, name, _ in _entries(_root(text))}
+        names = {name for _, name, _ in _entries(_parse_mapping(text))}
     except LocalError:
         return False
     old = {*NO_LONGER_USED, *RENAMED, BASE} - {"timeout"}
-    return bool(names & old) and not names & _NEW_KEYS
+    return bool(names & old) and not names & _SMEGMESH_ONLY_KEYS
 
 
 def translate(text: str) -> Translation:
     """Translate the predecessor's file, key by key. Raises `LocalError` (`bad-configuration`)."""
     settings: dict[str, str] = {}
     rows = []
-    for line, name, node in _entries(_root(text)):
+    for line, name, node in _entries(_parse_mapping(text)):
         row = TranslatedKey(line, name, _display_value(node), *_translate_key(name, node))
         target = row.now.partition(":")[0]
         if target and target in settings:
@@ -141,7 +141,7 @@ def _display_value(node: Node) -> str:
     return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else shape(node)
 
 
-def _root(text: str) -> MappingNode | None:
+def _parse_mapping(text: str) -> MappingNode | None:
     mistakes: list[str] = []
 
     def report(line: int, what: str, expected: str) -> None:

@@ -32,8 +32,8 @@ class _AllowedKeys:
         """Maps each name in lower case without - and _ to its real spelling."""
 
 
-_ALL = _AllowedKeys(KEYS, MESHES, *NO_LONGER_USED)
-_OF_ONE_MESH = _AllowedKeys(FOR_ONE_MESH)
+_TOP_LEVEL = _AllowedKeys(KEYS, MESHES, *NO_LONGER_USED)
+_PER_MESH = _AllowedKeys(FOR_ONE_MESH)
 
 
 class ParsedFile(YamlReader):
@@ -52,7 +52,7 @@ class ParsedFile(YamlReader):
         self._suggestions_left = _MAX_SUGGESTIONS
         root = self._root(MAX_TEXT, _EXPECTED_SYNTAX)
         if root is not None:
-            self.lines = self._read_mapping(root, "", _ALL, self.values)
+            self.lines = self._read_mapping(root, "", _TOP_LEVEL, self.values)
 
     def _read_mapping(
         self, node: MappingNode, prefix: str, allowed: _AllowedKeys, values: dict[str, Any]
@@ -63,7 +63,7 @@ class ParsedFile(YamlReader):
             key = allowed.keys.get(name)
             if key is not None:
                 self._read_key(key, prefix + name, item, values)
-            elif name == MESHES and allowed is _ALL:
+            elif name == MESHES and allowed is _TOP_LEVEL:
                 self._read_meshes(item)
             else:
                 self._report_unknown(line, name, item, prefix, allowed)
@@ -91,7 +91,7 @@ class ParsedFile(YamlReader):
             self.mesh_lines[name] = line
             if isinstance(item, MappingNode):
                 values = self.meshes.setdefault(name, {})
-                self.lines_in_mesh[name] = self._read_mapping(item, f"{path}.", _OF_ONE_MESH, values)
+                self.lines_in_mesh[name] = self._read_mapping(item, f"{path}.", _PER_MESH, values)
             elif not is_empty(item):
                 names = ", ".join(key.name for key in FOR_ONE_MESH)
                 self._no_mapping(item, path, f"a mapping of some of {names}")

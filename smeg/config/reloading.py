@@ -29,10 +29,10 @@ def compare(running: Config, wanted: Config) -> Change:
     need_restart = {key.field for key in KEYS if key.restart}
     differing = {each.name for each in fields(Config) if getattr(running, each.name) != getattr(wanted, each.name)}
     effective = replace(wanted, **{field: getattr(running, field) for field in need_restart})
-    return Change(effective, _names(differing - need_restart), _names(differing & need_restart))
+    return Change(effective, _key_names(differing - need_restart), _key_names(differing & need_restart))
 
 
-def _names(config_fields: Iterable[str]) -> tuple[str, ...]:
+def _key_names(config_fields: Iterable[str]) -> tuple[str, ...]:
     """The YAML names of these fields. Fields that are not in `KEYS`, such as `meshes`, keep their own names."""
     names = {key.field: key.name for key in KEYS}
     return tuple(sorted(names.get(field, field) for field in config_fields))

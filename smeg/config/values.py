@@ -302,7 +302,7 @@ def read_prefix_rule(value: str | None) -> PrefixRule:
 
 def probe_target(value: str | None) -> PublicEndpoint:
     """The target of a TCP health check: an IPv6 address and a port."""
-    found = _with_address_and_port(public_endpoint(normalised_text(value)), value)
+    found = _require_address_and_port(public_endpoint(normalised_text(value)), value)
     if ":" not in found.host:
         raise ValueError(f"is {short_repr(value)}, which is not an IPv6 address")
     return found
@@ -311,18 +311,18 @@ def probe_target(value: str | None) -> PublicEndpoint:
 def listening_endpoint(value: str | None) -> PublicEndpoint:
     """An endpoint to listen on: a port of 127.0.0.1, or a literal address and a port. `*` means every address."""
     if value and value.strip().isdecimal():
-        return PublicEndpoint("127.0.0.1", _within(notation.whole_number(value), 0, 65535))
+        return PublicEndpoint("127.0.0.1", _check_range(notation.whole_number(value), 0, 65535))
     text = normalised_text(value)
-    return _with_address_and_port(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
+    return _require_address_and_port(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
 
 
 def dns_server(value: str | None) -> PublicEndpoint:
     """An IP address, with port 53 unless another port is given."""
     found = public_endpoint(normalised_text(value))
-    return _with_address_and_port(PublicEndpoint(found.host, found.port or 53), value)
+    return _require_address_and_port(PublicEndpoint(found.host, found.port or 53), value)
 
 
-def _with_address_and_port(found: PublicEndpoint, value: str | None) -> PublicEndpoint:
+def _require_address_and_port(found: PublicEndpoint, value: str | None) -> PublicEndpoint:
     """Check that an endpoint has a port, and an address instead of a name."""
     if not _is_address(found.host):
         raise ValueError(f"is {short_repr(value)}, which is not an IP address")
@@ -336,10 +336,10 @@ def hook(value: str | None) -> Command:
 
 
 def power_of_two(high: int) -> Check:
-    within = integer(1, high)
+    check_integer = integer(1, high)
 
     def check(value: str | None) -> int:
-        number = within(value)
+        number = check_integer(value)
         if number & (number - 1):
             raise ValueError(f"is {number}, which is not a power of two")
         return number
@@ -358,17 +358,17 @@ def integer(low: int, high: int, read: Callable[[str], float] = notation.whole_n
         number = read(normalised_text(value))
         if number % 1 != 0:
             raise ValueError(f"is a number, {short_repr(number)}")
-        return _within(int(number), low, high)
+        return _check_range(int(number), low, high)
 
     return check
 
 
 def seconds(low: float, high: float) -> Check:
     """A validator for a duration. A bare number is in seconds."""
-    return lambda value: float(_within(notation.seconds(normalised_text(value)), low, high))
+    return lambda value: float(_check_range(notation.seconds(normalised_text(value)), low, high))
 
 
-def _within(number: _Number, low: float, high: float) -> _Number:
+def _check_range(number: _Number, low: float, high: float) -> _Number:
     if not low <= number <= high:
         raise ValueError(f"is out of range, {short_repr(number)}")
     return number

@@ -30,7 +30,7 @@ _MESHES_VARIABLE = "SMEG_MESHES"
 _KEYS_BY_VARIABLE = {key.variable: key for key in KEYS}
 _QUOTED = re.compile(r"""(["'])(?P<inside>[^"']*,[^"']*)\1""")
 """A comma-separated list in quotes."""
-_NO_COMMA = re.compile(r"[^,\s][\s;]+[^,\s]")
+_WRONG_SEPARATOR = re.compile(r"[^,\s][\s;]+[^,\s]")
 """Two values separated by whitespace or a semicolon."""
 _SERVICE_LINK = re.compile(r"(tcp|udp|sctp)://")
 """For a service called smeg-dns, Kubernetes sets `SMEG_DNS_PORT=tcp://…` in every pod."""
@@ -55,17 +55,17 @@ def with_variables(config: Config, environ: Mapping[str, str]) -> Config:
 
 def _parse_variable(key: Key | None, text: str) -> tuple[ParsedFile, list[str]]:
     """Parse a value as a file with only that key, and list its errors. `SMEG_MESHES` has no `Key`, and is YAML."""
-    name, remedy = key.name if key else MESHES, ""
-    if key and _has_commas(key) and (quoted := _QUOTED.fullmatch(text)):
+    name, advice = key.name if key else MESHES, ""
+    if key and _is_comma_separated(key) and (quoted := _QUOTED.fullmatch(text)):
         text = quoted["inside"]  # `docker run --env-file` leaves the quotes around a value.
     if key and not _is_yaml(key, text):
         if mistake := one_line_problem(text):
             return read(""), [mistake]
-        if _has_commas(key) and _NO_COMMA.search(text):
-            remedy = " (separate the values by commas)"
+        if _is_comma_separated(key) and _WRONG_SEPARATOR.search(text):
+            advice = " (separate the values by commas)"
         text = _as_yaml(key, text)
     parsed = read(f"{name}:\n" + "".join(f"  {line}\n" for line in text.splitlines()))
-    return parsed, [re.sub(f"^({name}|file): ", "", each) + remedy for _, each in parsed.mistakes]
+    return parsed, [re.sub(f"^({name}|file): ", "", each) + advice for _, each in parsed.mistakes]
 
 
 def given_variables(environ: Mapping[str, str]) -> list[str]:
@@ -111,11 +111,11 @@ def _is_yaml(key: Key, text: str) -> bool:
     return ends in ('""', "''") or (key.max_values > 0 and (ends in ("[]", "{}") or text.startswith("- ")))
 
 
-def _has_commas(key: Key) -> bool:
+def _is_comma_separated(key: Key) -> bool:
     """Whether commas separate the values of this key. A command may contain commas itself."""
     return key.max_values > 0 and key.type.check is not hook
 
 
 def _as_yaml(key: Key, text: str) -> str:
-    is_list = _has_commas(key) and "," in text
+    is_list = _is_comma_separated(key) and "," in text
     return orjson.dumps([each.strip() for each in text.split(",") if each.strip()] if is_list else text).decode()

@@ -20,7 +20,7 @@ from smeg.documents.profile import Service
 
 _WIDTH = 100
 _PLAIN = re.compile(r"[a-z][a-z-]*|/[A-Za-z0-9_./-]+")
-_NOT_TEXT = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
+_YAML_KEYWORDS = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
 """Words that YAML 1.1 does not take for text."""
 
 
@@ -49,7 +49,7 @@ def value_text(value: Any) -> str:
             return f"[{', '.join(value_text(item) for item in value)}]"
         case _:
             text = str(value)
-            plain = isinstance(value, str | PurePath) and _PLAIN.fullmatch(text) and text not in _NOT_TEXT
+            plain = isinstance(value, str | PurePath) and _PLAIN.fullmatch(text) and text not in _YAML_KEYWORDS
             # In YAML's double quotes, printable text stays as it is, except for quotes and backslashes.
             return text if plain else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
@@ -97,9 +97,9 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     line = f"{name}: {value_text(value)}"
     keys = parsed.lines_in_mesh.get(mesh, {})
 
-    def indent(siblings: Mapping[str, int], otherwise: str) -> str:
+    def indent(siblings: Mapping[str, int], default: str) -> str:
         widths = (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values())
-        return " " * next(widths, len(otherwise))
+        return " " * next(widths, len(default))
 
     outer = indent(parsed.mesh_lines, "  ")
     inner = indent(keys, outer + "  ")

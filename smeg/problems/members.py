@@ -70,7 +70,7 @@ CERTIFICATE_EXPIRING = ProblemKind(
     Severity.PROBLEM,
     "The certificate of the node, or of the last admin, ends within 30 days.",
     "start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them",
-    limited=_JOIN_AGAIN,
+    limited=_JOIN_AGAIN,  # The membership has a fixed end.
     outdated="upgrade smeg-node on {names}, or start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them",
     last_admin="only the root key can renew it: run `smeg-cli root use FILE` on an admin",
 )
@@ -86,12 +86,12 @@ DUPLICATE_IDENTITY = ProblemKind(
     "Another daemon runs with the keys of the node.",
     "if a copy of the state folder is in use elsewhere, stop smeg-node there and give it an empty stateDir; if this "
     "host was restored from a backup, just wait",
-    waits="this daemon resumes when the other stops; to make this machine a separate member, stop smeg-node here, "
+    paused="this daemon resumes when the other stops; to make this machine a separate member, stop smeg-node here, "
     "give it an empty stateDir, and join again",
-    joins="this daemon resumes when the other stops; if the other keeps running for a minute, this machine joins as "
-    "a new member with its configured token",
-    admin="this daemon resumes when the other stops; it has an admin's key or the root key, so it never becomes a "
-    "new member by itself: stop one of the two, and move its stateDir to a safe place",
+    will_join_as_new="this daemon resumes when the other stops; if the other keeps running for a minute, this machine "
+    "joins as a new member with its configured token",
+    has_admin_keys="this daemon resumes when the other stops; it has an admin's key or the root key, so it never "
+    "becomes a new member by itself: stop one of the two, and move its stateDir to a safe place",
 )
 SEQUENCE_NUMBER_REUSED = ProblemKind(
     "double-counter",
