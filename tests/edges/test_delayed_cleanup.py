@@ -26,7 +26,7 @@ folder = Path(sys.argv[1])
 if "--clean-up" in sys.argv:
     sys.exit((folder / "cleaned").touch())
 from smeg.edges.system import delayed_cleanup
-delayed_cleanup.REMOVE_AFTER = delayed_cleanup.MAX_STARTUP_SECONDS = 0
+delayed_cleanup.GRACE_SECONDS = delayed_cleanup.MAX_STARTUP_SECONDS = 0
 {}
 # If the shell is quick, `subprocess` has reaped it already.
 with suppress(ChildProcessError):
@@ -41,7 +41,7 @@ from smeg.edges.system.root_requests import RemoveLater
 source = ConfigSource(None, folder, {"HOME": str(folder)})
 duties = RequestHandler(source, source.parse(ConfigText()), None)
 duties.handle(RemoveLater(), None)
-duties.end()
+duties.on_daemon_exit()
 """,
 }
 

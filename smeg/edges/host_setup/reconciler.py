@@ -77,12 +77,12 @@ class HostReconciler:
         return ApplyResult(
             table_error=error,
             kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),
-            holding_error=self.tables.owned.error,
+            holding_error=self.tables.owned.error,  # Why the owned copies (`flags owner`) are missing.
             boot_problem=boot_problem,
             routing_problems=routing_problems,
             sysctl_problem=sysctl_problem,
             sysctls=self._sysctls.read(_interface_names(facts)),
-            closed=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),
+            closed=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),  # The traffic still blocked.
             firewall_failures=tuple(self._firewalls.failures),
         )
 

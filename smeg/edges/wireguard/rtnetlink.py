@@ -144,9 +144,8 @@ class RouteSocket:
         return [*self._addresses(AF_INET, 0), *self._addresses(AF_INET6, 0)]
 
     def _addresses(self, family: int, index: int) -> list[tuple[int, IPv4Interface | IPv6Interface]]:
-        with translate_errors(
-            "read the addresses", f"interface {index}" if index else "the kernel", ignored=GONE_ERRNOS
-        ):
+        subject = f"interface {index}" if index else "the kernel"
+        with translate_errors("read the addresses", subject, ignored=GONE_ERRNOS):
             replies = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=family, index=index))
             return [(each["index"], decode_address(each)) for each in replies if each["family"] == family]
         return []
@@ -168,11 +167,8 @@ class RouteSocket:
         """smegmesh's routes in all tables. The kernel filters the dump, because a router may have a million routes."""
         with translate_errors("read the routes", "the kernel"):
             replies = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
-        return [
-            decode_own_route(each)
-            for each in replies
-            if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)
-        ]
+        own = (each for each in replies if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL))
+        return list(map(decode_own_route, own))
 
     def add_route(self, route: KernelRoute, interface: str) -> None:
         """`interface` is the name for error messages."""
