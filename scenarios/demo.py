@@ -27,7 +27,7 @@ from smeg.errors import LocalError, Problem
 NAMES = ("alice", "bob", "carol")
 MESH = "demo"
 STEP_TIMEOUT = 60.0
-"""Seconds that a single step may take before the demonstration gives up."""
+"""In seconds."""
 LOG_LINES = 15
 """Lines of a daemon's log that are shown when something fails."""
 

@@ -1,5 +1,4 @@
-"""Expands the arguments of `smeg-scenario run` into one `Run` per script and seed, and validates all of them before the
-first one starts."""
+"""Expands the arguments of `smeg-scenario run` into one `Run` per script and seed, and validates them up front."""
 
 from __future__ import annotations
 

@@ -79,21 +79,21 @@ def play(run: Run, quiet: bool = False) -> tuple[RunResult, list[Limitation]]:
         testbed.close()
 
 
-def show(run: Run, result: RunResult, limits: Sequence[Limitation], took: float) -> None:
+def show(run: Run, done: RunResult, limits: Sequence[Limitation], took: float) -> None:
     """Print each verdict (pass or fail) with what the testbed could not check for it, and a summary line."""
     unchecked = {(limit.line, limit.about): f" (not checked here: {limit.what})" for limit in limits}
-    for verdict in result.verdicts:
+    for verdict in done.verdicts:
         about = f"line {verdict.line}: {verdict.about}"
         caveat = unchecked.get((verdict.line, verdict.about), "")
         click.echo(f"  {_pass_or_fail(verdict.held)} {about} — {verdict.what}{caveat}")
-    notes = ", ".join(f"{what} ({count} times)" for what, count in sorted(result.observations.note_counts.items()))
+    notes = ", ".join(f"{what} ({count} times)" for what, count in sorted(done.observations.note_counts.items()))
     if notes:
         click.echo(f"  noticed: {notes}")
-    sent = sum(volume for _, volume in result.sent.values()) / max(1, len(result.hosts)) / max(1.0, result.seconds)
-    mark = _pass_or_fail(result.held) if result.verdicts else "played"
+    sent = sum(volume for _, volume in done.sent.values()) / max(1, len(done.hosts)) / max(1.0, done.seconds)
+    mark = _pass_or_fail(done.held) if done.verdicts else "played"
     click.echo(
-        f"{mark} {run.script.name}: {len(result.hosts)} hosts, seed {run.seed}, {result.seconds:.0f} s in "
-        f"{took:.1f} s, {sent:.0f} bytes/s a host{f', trace {result.trace}' if result.trace else ''}"
+        f"{mark} {run.script.name}: {len(done.hosts)} hosts, seed {run.seed}, {done.seconds:.0f} s in "
+        f"{took:.1f} s, {sent:.0f} bytes/s a host{f', trace {done.trace}' if done.trace else ''}"
     )
 
 
@@ -265,10 +265,8 @@ def _compare_with_record(recorded: run_record.RecordedRun, result: RunResult | N
         origin = f"the record is from version {recorded.version}, and its messages differ"
         return same, f"it has {verdicts}; {origin}: to compare every byte, use that version or record the run again"
     pairs = zip(result.marks, recorded.marks, strict=False)
-    first_difference = next(
-        (second for second, (one, other) in enumerate(pairs, 1) if one != other), len(recorded.marks)
-    )
-    return False, f"the run differs from second {first_difference} on: the code has changed"
+    diverges_at = next((second for second, (one, other) in enumerate(pairs, 1) if one != other), len(recorded.marks))
+    return False, f"the run differs from second {diverges_at} on: the code has changed"
 
 
 if __name__ == "__main__":

@@ -33,8 +33,7 @@ def wrong(self: ScriptReader, line: int, place: str, what: str, expected: str) -
 
 
 def cut(self: Network, source: Iterable[bytes], target: Iterable[bytes]) -> None:
-    """Drop all messages from the hosts with the CURVE keys `source` to those with the keys `target`. This heals earlier
-    cuts and partitions."""
+    """Drop all messages from the CURVE keys in `source` to those in `target`, after healing earlier cuts."""
     sending, receiving = set(source), set(target)
     senders = [station.name for station in self.stations if station.curve in sending]
     receivers = [station.name for station in self.stations if station.curve in receiving]
@@ -66,7 +65,6 @@ def _count_payloads(self: Network, sizes: Counter[bytes] | None) -> None:
 
 
 def _volume(self: Network) -> int:
-    """The bytes that all hosts have sent."""
     return sum(station.volume for station in self.stations)
 
 

@@ -31,7 +31,6 @@ class Origin:
     """The parameters that determine a run."""
 
     source: str
-    """The file of the script."""
     text: str
     world: str
     nodes: int
@@ -39,7 +38,6 @@ class Origin:
     patience: float = 1.0
 
     def record_in(self, folder: Path) -> Path:
-        """The path of the run's record in this folder."""
         return folder / f"{Path(self.source).stem}-{self.world}-{self.nodes}-{self.seed}.json"
 
 

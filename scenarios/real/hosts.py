@@ -67,7 +67,7 @@ exec cat >/dev/null 2>&1
 
 
 class Host:
-    """One machine of a world: its own network, host name and `/run`. Made by `World.host`."""
+    """One emulated machine with its own network, host name and `/run`. Created by `World.host`."""
 
     def __init__(self, name: str, number: int, holder: Namespaces) -> None:
         self.name = name
@@ -115,8 +115,7 @@ class Host:
         return result
 
     def start(self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, log: Path | None = None) -> Process:
-        """Start a background process in a new session. Its output is appended to `log`, by default a file in
-        `folder`."""
+        """Start a background process in a new session. Its output is appended to `log`, by default in `folder`."""
         log = log or self.folder / f"{Path(argv[0]).name}.log"
         with log.open("ab") as output:
             nsenter = subprocess.Popen(
@@ -146,7 +145,7 @@ class Host:
         return Path(f"/proc/{self._holder.pid}/net/{name}").read_text()
 
     def spawn_shell(self) -> int:
-        """Open an interactive shell on this terminal, and return its exit status."""
+        """Open an interactive shell, and return its exit status."""
         shell = os.environ.get("SHELL", "/bin/sh")
         return subprocess.call(self._holder.enter([shell], HOME), env=environment({"PS1": f"{self.name}$ "}))
 
@@ -198,8 +197,7 @@ class World:
         return self._hosts[name]
 
     def run(self, argv: Sequence[str], *, timeout: float = 30.0) -> subprocess.CompletedProcess[str]:
-        """Run a command (`ip`, `bridge`, `tc`, `nft`) in the switch's namespace, and capture its output. Does not check
-        the exit status."""
+        """Run a command (`ip`, `tc`, `nft`) in the switch's namespace, without checking its exit status."""
         return self._holder.run(argv, "/", timeout)
 
     def converse(self, argv: Sequence[str]) -> subprocess.Popen[bytes]:

@@ -40,9 +40,7 @@ _DUPLICATION = (
     'add table netdev probe; add chain netdev probe c { type filter hook egress device "host1" priority 0 ; };'
     ' add rule netdev probe c numgen random mod 100 < 5 dup to "host1"'
 )
-_RAW_SOCKET = (
-    "import socket; socket.socket(socket.AF_PACKET, socket.SOCK_RAW).setsockopt(263, 15, 1)"  # PACKET_VNET_HDR
-)
+_VNET_HDR_SOCKET = "import socket; socket.socket(socket.AF_PACKET, socket.SOCK_RAW).setsockopt(263, 15, 1)"
 _NAT = (
     "add table ip probe; add chain ip probe c { type nat hook postrouting priority 100 ; };"
     ' add rule ip probe c oifname "eth0" masquerade'
@@ -75,7 +73,7 @@ def probe_kernel() -> KernelFeatures:
             can_drop,
             can_drop and _try_nft(world, _LOSS),
             netem,
-            netem or world.run([sys.executable, "-I", "-S", "-c", _RAW_SOCKET]).returncode == 0,
+            netem or world.run([sys.executable, "-I", "-S", "-c", _VNET_HDR_SOCKET]).returncode == 0,
             netem or _try_nft(world, _DUPLICATION),
             host.run(["nft", _NAT], check=False).returncode == 0,
         )

@@ -17,8 +17,7 @@ from typing import Self
 
 from scenarios.real.namespaces import environment
 
-COMMAND_TIMEOUT = 30.0
-"""In seconds."""
+COMMAND_TIMEOUT_SECONDS = 30.0
 
 # The shell execs the command. A background subshell kills the process group when the pipe from the parent is closed,
 # which also happens if the parent gets SIGKILL.
@@ -62,7 +61,6 @@ class LoopbackHost:
     def run(
         self, argv: Sequence[str], *, input: str | None = None, check: bool = True
     ) -> subprocess.CompletedProcess[str]:
-        """Like `Host.run`."""
         return subprocess.run(
             argv,
             input=input or "",
@@ -70,12 +68,11 @@ class LoopbackHost:
             text=True,
             cwd=self.folder,
             env=self._environment,
-            timeout=COMMAND_TIMEOUT,
+            timeout=COMMAND_TIMEOUT_SECONDS,
             check=check,
         )
 
     def start(self, argv: Sequence[str]) -> LoopbackProcess:
-        """Like `Host.start`."""
         with (self.folder / f"{argv[0]}.log").open("ab") as log:
             started = subprocess.Popen(
                 ["sh", "-c", _EXIT_WITH_PARENT, "sh", *argv],
@@ -91,7 +88,6 @@ class LoopbackHost:
         return process
 
     def spawn_shell(self) -> int:
-        """Like `Host.spawn_shell`."""
         shell = os.environ.get("SHELL", "/bin/sh")
         return subprocess.call([shell], cwd=self.folder, env=self._environment | {"PS1": f"{self.name}$ "})
 

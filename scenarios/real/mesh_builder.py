@@ -1,5 +1,4 @@
-"""Forms the meshes of the real testbed as a user would: starts the daemons, then runs `new-mesh`, `invite` and
-`join-mesh`."""
+"""Forms the real testbed's meshes as a user would: starts the daemons, then runs `new-mesh`, `invite`, `join-mesh`."""
 
 from __future__ import annotations
 
@@ -21,9 +20,7 @@ Wait = Callable[[str, Callable[[], bool]], None]
 class MeshBuilder:
     """All methods raise `LocalError` if a daemon refuses a request or does not reply."""
 
-    def __init__(
-        self, script: Script, hosts: Mapping[str, RealHost], views: Mapping[str, ViewPoller], wait: Wait
-    ) -> None:
+    def __init__(self, script: Script, hosts: Mapping[str, RealHost], views: dict[str, ViewPoller], wait: Wait) -> None:
         self._script = script
         self._hosts = hosts
         self._views = views

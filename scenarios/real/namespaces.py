@@ -31,8 +31,7 @@ class Namespaces:
     """Namespaces that a holder process keeps alive until its standard input is closed."""
 
     def __init__(self, argv: Sequence[str], flags: Sequence[str]) -> None:
-        """`argv` forks the holder and waits for it. `flags` are additional options for `nsenter` to enter its
-        namespaces."""
+        """`argv` forks the holder and waits for it. `flags` are additional options for `nsenter`."""
         self._flags = tuple(flags)
         self._nsenters: list[subprocess.Popen[bytes]] = []
         self._process = subprocess.Popen(
@@ -45,14 +44,12 @@ class Namespaces:
         )
         assert self._process.stdout is not None
         assert self._process.stderr is not None
-        with self._process.stdout as output, self._process.stderr as stderr_pipe:
+        with self._process.stdout as output, self._process.stderr as errors:
             ready, _, _ = select.select([output], [], [], START_TIMEOUT)
             if not ready or output.readline() != b"ready\n":
                 self._process.kill()
                 self.close()
-                raise _creation_error(
-                    stderr_pipe.read().decode(errors="replace").strip() if ready else "it takes too long"
-                )
+                raise _creation_error(errors.read().decode(errors="replace").strip() if ready else "it takes too long")
         pid = child_of(self._process)
         if pid is None:
             self.close()

@@ -1,5 +1,4 @@
-"""Implements ping and traceroute between the hosts of the real testbed, and detects routing loops by counting the
-packets whose hop limit has expired."""
+"""Implements ping and traceroute for the real testbed, and detects routing loops by counting expired hop limits."""
 
 from __future__ import annotations
 
@@ -77,8 +76,7 @@ class RealPackets:
         self._echo(sender, self.address(sender, to), DEFAULT_HOP_LIMIT, on_outcome)
 
     def address(self, sender: str, to: str) -> str:
-        """The address of a host in the first mesh that it shares with the sender, or otherwise in its first mesh. Empty
-        if it has none."""
+        """The address of `to` in the first mesh shared with the sender, else in its first mesh, else empty."""
         own = [mesh for name, mesh in self.addresses if name == to]
         shared = [mesh for mesh in own if (sender, mesh) in self.addresses]
         return next((self.addresses[to, mesh] for mesh in (*shared, *own)), "")

@@ -37,8 +37,7 @@ def echo(identifier: int, number: int) -> bytes:
 
 
 def read(message: bytes, identifier: int) -> tuple[int, str] | None:
-    """Parse an ICMPv6 message into the request's NUMBER and its outcome. None if it concerns no request of this
-    process."""
+    """Parse an ICMPv6 message into the request's NUMBER and its outcome. None if it is for another process."""
     if len(message) < _ERROR_HEADER_BYTES or message[0] not in WORDS:
         return None
     inner = message if message[0] == REPLY else message[_ERROR_HEADER_BYTES + _IPV6_HEADER_BYTES :]

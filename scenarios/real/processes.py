@@ -44,11 +44,9 @@ class Process:
         wait_for_all([self._nsenter])
 
     def terminate(self) -> None:
-        """Send SIGTERM, without waiting."""
         self._signal(signal.SIGTERM)
 
     def interrupt(self) -> None:
-        """Send SIGINT, without waiting."""
         self._signal(signal.SIGINT)
 
     def stall(self) -> None:
@@ -92,7 +90,7 @@ def read_proc(path: str) -> str:
 
 
 def children(pid: int) -> list[int]:
-    """The running children of a process. Empty if the process has ended."""
+    """The PIDs of a process's children. Empty if the process has exited."""
     return [int(child) for child in read_proc(f"/proc/{pid}/task/{pid}/children").split()]
 
 

@@ -11,7 +11,6 @@ from math import ceil
 import zmq
 
 Source = zmq.Socket[bytes] | int
-"""A ZeroMQ socket, or a file descriptor."""
 
 
 class Reactor:

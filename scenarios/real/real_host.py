@@ -22,7 +22,7 @@ from smeg.errors import LocalError
 from smeg.model.routes.load_balancing import DEFAULT
 
 RESTART_POLL = 0.1
-"""Seconds between two checks whether a daemon that is to be restarted has ended."""
+"""Seconds between two checks whether a restarting daemon has exited."""
 CLOCK = f"{HOME}/clock"
 FAKE_CLOCK = f"{HOME}/fake_clock"
 STATE = f"{HOME}/state"
@@ -61,8 +61,7 @@ class RealHost:
         self.pinger: Pinger | None = None
 
     def prepare(self, settings: Mapping[str, object], *, fake_clock: bool, may_fill: bool, roams: bool = False) -> None:
-        """Write the configuration, and prepare the host for the script's faults. With `roams`, the daemon gets no fixed
-        endpoint, and has to discover its addresses."""
+        """Configure the host for the script's faults. With `roams`, the daemon has to discover its own addresses."""
         self._roams = roams
         # Disable ICMP rate limits, which would hide traceroute hops. Not every kernel has the second sysctl.
         self.host.run(["sysctl", "-qw", "net.ipv6.icmp.ratelimit=0"])
@@ -143,7 +142,6 @@ class RealHost:
             self.start_daemon()
 
     def stop_daemon(self) -> None:
-        """Stop the daemon gracefully, with SIGINT."""
         if self.up and self.daemon is not None:
             self._stopping = True
             self.daemon.interrupt()
@@ -236,8 +234,7 @@ class RealHost:
             path.write_bytes(b"\xa5" * max(4096, path.stat().st_size))
 
     def clone_from(self, other: RealHost) -> None:
-        """Clone another host's state and configuration, but keep the address. Raises `LocalError` if the daemon is
-        up."""
+        """Copy another host's state and configuration, but not its address. Raises `LocalError` if the daemon is up."""
         if self.daemon is not None and self.daemon.running:
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
         self.kill_daemon()

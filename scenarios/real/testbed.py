@@ -38,8 +38,7 @@ from smeg.replacing import replace
 MAX_HOSTS = 64
 DEFAULT_HOSTS = 12
 INTERNET_ADDRESS = IPv6Address("2001:db8::1")
-"""The destination of packets that leave a mesh by its default route. The first address of `::/0` would be the sender's
-own."""
+"""The destination for tracing a default route. The first address of `::/0` would be loopback."""
 TIMEOUT = 60.0
 """Seconds that each step of the set-up may take."""
 IDLE_TIME = 3.0

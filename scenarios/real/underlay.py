@@ -109,14 +109,9 @@ class Links:
         """The arguments of netem for the switch's end of a link. Empty if it is not needed."""
         options = self.from_host(name)
         if self.reordered > 0:
-            # On a link without delay, netem's `reorder` sends some packets at once and delays the rest. On a link with
-            # delay, jitter causes the reordering.
-            extra_delay = f"{REORDER_DELAY * 1000:g}ms"
-            options = (
-                [*options, extra_delay]
-                if options
-                else ["delay", extra_delay, "reorder", f"{(1 - self.reordered) * 100:g}%"]
-            )
+            # Without a delay, netem's `reorder` holds most packets back. With one, jitter reorders them.
+            late = f"{REORDER_DELAY * 1000:g}ms"
+            options += [late] if options else ["delay", late, "reorder", f"{(1 - self.reordered) * 100:g}%"]
         if self.duplicate > 0:
             options += ["duplicate", f"{self.duplicate * 100:g}%"]
         return options

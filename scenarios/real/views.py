@@ -62,7 +62,7 @@ class ViewPoller:
         self._cursor: tuple[str, int] = ("", 0)
         """The cursor in the event log: the id of the daemon process, and the number of its next event."""
         self._silent: dict[str, set[str]] = {}
-        """By mesh: the members that the daemon thinks dead, according to its events."""
+        """By mesh: the members that the daemon considers dead, according to its events."""
         self._round_began_at = 0.0
 
     def forget(self) -> None:

@@ -69,9 +69,8 @@ def alive(run: RunData) -> str:
     scale = _Scale(run, bottom, high + max(0.5, (high - bottom) * 0.06))
     band = scale.path(most) + "L" + scale.path(list(reversed(least)))[1:] + "Z"
     content = scale.grid_lines(number)
-    content += tag("path", d=band, class_="band") + tag(
-        "path", d=scale.path(total(lambda mesh: mesh.median_alive)), class_="thought"
-    )
+    content += tag("path", d=band, class_="band")
+    content += tag("path", d=scale.path(total(lambda mesh: mesh.median_alive)), class_="thought")
     content += tag("path", d=scale.step_path(up), class_="up")
     return strip(run, "alive", PLOT_HEIGHT, content, "How many members were up, and how many were thought alive")
 
@@ -105,9 +104,8 @@ def _rate_chart(
     most = max(value for _, value in (*line, *other))
     scale = _Scale(run, 0.0, max(1.0, most * 1.08))
     area = f"M{x_of(run, line[0][0]):.1f} {PLOT_HEIGHT}L{scale.path(line)[1:]}V{PLOT_HEIGHT}Z"
-    content = (
-        scale.grid_lines(label) + tag("path", d=area, class_="area") + tag("path", d=scale.path(line), class_="sent")
-    )
+    content = scale.grid_lines(label) + tag("path", d=area, class_="area")
+    content += tag("path", d=scale.path(line), class_="sent")
     if other:
         content += tag("path", d=scale.path(other), class_="busiest")
     return tag("figcaption", escape(caption)) + strip(run, name, PLOT_HEIGHT, content, caption)

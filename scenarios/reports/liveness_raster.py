@@ -29,7 +29,6 @@ WRONG = UNKNOWN + 1
 class Raster:
     rows: tuple[bytes, ...]
     hosts: tuple[tuple[str, ...], ...]
-    """The hosts in each row."""
     quiet: int
     """The number of omitted hosts, which were always `ALIVE`."""
 
@@ -60,7 +59,7 @@ class _LivenessReplay:
         self._running: Counter[str] = Counter()
         """By mesh: how many members are up."""
         self._dead_by_observer: dict[str, set[tuple[str, str]]] = defaultdict(set)
-        """By host: the members that it thinks dead, each with the mesh."""
+        """By host: the members that it considers dead, each with the mesh."""
         self._dead_votes: Counter[str] = Counter()
         """By host: how many running hosts consider it dead, counted once for each shared mesh."""
         self._rows: dict[str, bytearray] = {}
@@ -127,24 +126,19 @@ class _LivenessReplay:
             self._dead_votes.subtract(one for one, _ in considered_dead)
             self._running.subtract(self._meshes[host])
         if self._state[host] in (HostState.DOWN.value, HostState.OFF.value):
-            considered_dead.clear()  # The daemon starts anew, so it thinks nobody dead yet.
+            considered_dead.clear()  # A restarted daemon considers nobody dead yet.
         self._state[host] = state
         if self._is_up(host):
             self._dead_votes.update(one for one, _ in considered_dead)
             self._running.update(self._meshes[host])
-        return {
-            host,
-            *(one for one, count in self._dead_votes.items() if count > 0),
-            *(one for one, _ in considered_dead),
-        }
+        suspected = (one for one, count in self._dead_votes.items() if count > 0)
+        return {host, *suspected, *(one for one, _ in considered_dead)}
 
     def _cell_value(self, host: str) -> int:
         state = self._state[host]
         if state not in [kind.value for kind in HostState]:
             return OUTSIDE
-        observers = sum(self._running[mesh] for mesh in self._meshes[host]) - self._is_up(host) * len(
-            self._meshes[host]
-        )
+        observers = sum(self._running[mesh] - self._is_up(host) for mesh in self._meshes[host])
         count = self._dead_votes[host]
         shade = min(SHADES - 1, count * SHADES // (observers + 1)) if observers > 0 else 0
         if count >= observers > 0:

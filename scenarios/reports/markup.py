@@ -13,8 +13,7 @@ Colour = tuple[int, int, int, int]
 
 
 def tag(name: str, content: str = "", **attributes: object) -> str:
-    """An element. `content` must be markup already. The attribute `class_` is written `class`, and `stroke_width` is
-    written `stroke-width`."""
+    """Build an element around the markup `content`. `class_` is written `class`, and `a_b` is written `a-b`."""
     attribute_text = "".join(
         f' {key.rstrip("_").replace("_", "-")}="{escape(number(value) if isinstance(value, float) else str(value))}"'
         for key, value in attributes.items()

@@ -45,7 +45,7 @@ def write(record: Path, run: RunData) -> Path:
 
 
 def page(run: RunData, name: str) -> str:
-    """`name` is the name of the record's file."""
+    """`name` is the file name of the run's record."""
     title = f"{run.parameters.script.name}: {_overall_verdict(run)[0]}"
     head = (
         '<meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">'
@@ -120,23 +120,17 @@ def _figure(content: str, legend: str = "") -> str:
 
 
 def _verdicts(verdicts: Sequence[Verdict]) -> str:
-    rows = "".join(
-        tag(
-            "tr",
-            tag("td", "✓ holds" if one.held else "✗ fails", class_="sign")
-            + tag(
-                "td",
-                tag("span", escape(one.when or "event"), class_="when")
-                + escape(one.about.removeprefix(f"{one.when}: ")),
-            )
-            + tag("td", escape(one.what), class_="what")
-            + tag("td", escape(seconds(one.at)), class_="at"),
-            class_="good" if one.held else "bad",
-        )
-        for one in sorted(verdicts, key=lambda one: one.held)
-    )
+    rows = "".join(map(_verdict_row, sorted(verdicts, key=lambda verdict: verdict.held)))
     head = "".join(tag("th", name, scope="col") for name in ("verdict", "what", "how", "at"))
     return tag("div", tag("table", tag("thead", tag("tr", head)) + tag("tbody", rows)), class_="scroll")
+
+
+def _verdict_row(verdict: Verdict) -> str:
+    section = tag("span", escape(verdict.when or "event"), class_="when")
+    cells = tag("td", "✓ holds" if verdict.held else "✗ fails", class_="sign")
+    cells += tag("td", section + escape(verdict.about.removeprefix(f"{verdict.when}: ")))
+    cells += tag("td", escape(verdict.what), class_="what") + tag("td", escape(seconds(verdict.at)), class_="at")
+    return tag("tr", cells, class_="good" if verdict.held else "bad")
 
 
 def _legend(text_by_class: dict[str, str]) -> str:
@@ -149,13 +143,8 @@ def _reproduction_section(run: RunData, name: str) -> str:
     parameters, source = run.parameters, Path(run.parameters.script.source)
     library = LIBRARY / f"{source.stem}.yaml"
     in_library = library.exists() and library.read_text(encoding="utf-8") == run.parameters.script.text
-    rerun = again(
-        source.stem if in_library else source.name,
-        parameters.nodes,
-        parameters.seed,
-        parameters.world,
-        parameters.patience,
-    )
+    script = source.stem if in_library else source.name
+    rerun = again(script, parameters.nodes, parameters.seed, parameters.world, parameters.patience)
     # The script may be in any folder, but the record is beside this page.
     replay = f"smeg-scenario replay {quote(printable_path(name))}"
     commands = tag("p", "In the folder of this page:", class_="note") + _command(replay)
@@ -163,18 +152,14 @@ def _reproduction_section(run: RunData, name: str) -> str:
     what = "The result is the same, byte for byte." if run.result.trace else "Two real runs are never identical."
     problem_counts = sorted(run.result.observations.note_counts.items())
     notes = "".join(tag("li", escape(f"{name} ({count:,} times)")) for name, count in problem_counts)
-    unchecked = "".join(
-        tag("li", escape(f"line {one.line}: {one.what} was not checked: {one.why}")) for one in run.limits
-    )
+    gaps = "".join(tag("li", escape(f"line {one.line}: {one.what} was not checked: {one.why}")) for one in run.limits)
+    code = tag("code", escape(parameters.script.text))
     return (
         commands
         + tag("p", escape(what), class_="note")
         + (tag("h3", "What the daemons reported") + tag("ul", notes, class_="note") if notes else "")
-        + (tag("h3", "What this world could not check") + tag("ul", unchecked, class_="note") if unchecked else "")
-        + tag(
-            "details",
-            tag("summary", "The script") + tag("pre", tag("code", escape(run.parameters.script.text)), tabindex=0),
-        )
+        + (tag("h3", "What this world could not check") + tag("ul", gaps, class_="note") if gaps else "")
+        + tag("details", tag("summary", "The script") + tag("pre", code, tabindex=0))
     )
 
 

@@ -84,18 +84,16 @@ def event_strip(run: RunData) -> str:
         begin, end = x_of(run, event.at), x_of(run, event.until)
         width = 14 + 6.7 * len(text)
         right_edge = end + width if end + width < WIDTH else max(end, begin + 8)
-        lane = next(
-            (number for number, used_to in enumerate(lanes) if used_to + 14 < _left_edge(begin, end, width)), len(lanes)
-        )
+        left_edge = _left_edge(begin, end, width)
+        lane = next((number for number, used_to in enumerate(lanes) if used_to + 14 < left_edge), len(lanes))
         if lane >= MAX_LANES:
             left_out += 1
             continue
         lanes[lane : lane + 1] = [right_edge]
         elements.append(_event(event, begin, end, width, lane, text))
-    more = (
-        tag("text", f"and {left_out} more", x=LEFT, y=LANE_HEIGHT * len(lanes) + 14, class_="tick") if left_out else ""
-    )
-    height = LANE_HEIGHT * max(1, len(lanes)) + (LANE_HEIGHT if left_out else 4)
+    bottom = LANE_HEIGHT * len(lanes)
+    more = tag("text", f"and {left_out} more", x=LEFT, y=bottom + 14, class_="tick") if left_out else ""
+    height = max(LANE_HEIGHT, bottom) + (LANE_HEIGHT if left_out else 4)
     return strip(run, "faults", height, "".join(elements) + more, "What was done, and when")
 
 
@@ -120,23 +118,19 @@ def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, 
     middle = lane * LANE_HEIGHT + LANE_HEIGHT / 2 + 2
     category = Category.REPAIR if event.action.only_ends else event.action.category
     kind = category.value
-    bar = (
-        tag("rect", x=begin, y=middle - 4, width=end - begin, height=8, rx=4, class_=f"bar {kind}")
-        if end > begin + 1
-        else ""
-    )
-    shape = (
-        tag("circle", cx=begin, cy=middle, r=5.5, class_=f"mark {kind}")
-        if category is Category.REPAIR
-        else tag("path", d=f"M{begin:.1f} {middle - 7:g}l7 7l-7 7l-7-7z", class_=f"mark {kind}")
-    )
+    bar = tag("rect", x=begin, y=middle - 4, width=end - begin, height=8, rx=4, class_=f"bar {kind}")
+    if category is Category.REPAIR:
+        shape = tag("circle", cx=begin, cy=middle, r=5.5, class_=f"mark {kind}")
+    else:
+        shape = tag("path", d=f"M{begin:.1f} {middle - 7:g}l7 7l-7 7l-7-7z", class_=f"mark {kind}")
     label_fits_right = end + width < WIDTH
     label = tag(
         "text", escape(text), x=(max(end, begin + 4) + 8) if label_fits_right else begin - 11, y=middle + 4.2,
         class_="label" if label_fits_right else "label end",
     )  # fmt: skip
     names_text = ", ".join(event.hosts[:12]) + (f" and {len(event.hosts) - 12} more" if len(event.hosts) > 12 else "")
-    return tag("g", tag("title", escape(f"{seconds(event.at)}: {text}; {names_text}")) + bar + shape + label)
+    title = tag("title", escape(f"{seconds(event.at)}: {text}; {names_text}"))
+    return tag("g", title + (bar if end > begin + 1 else "") + shape + label)
 
 
 def liveness_strip(run: RunData, raster: Raster) -> str:

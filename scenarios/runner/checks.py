@@ -48,8 +48,7 @@ class Checks:
     _pairs: dict[int, tuple[tuple[tuple[str, ...], ...], list[Pair]]] = field(default_factory=dict)
     """By `id` of a check: its senders and receivers, and the pairs sampled from them."""
     _sent: deque[tuple[float, Mapping[str, tuple[int, int]]]] = field(default_factory=deque)
-    """A sliding window of times and each host's send counters. Once the run is old enough, the first entry is at least
-    `RATE_WINDOW` seconds old."""
+    """A sliding window of (time, send counters by host) that covers at least `RATE_WINDOW` seconds."""
     _peak_rate: tuple[float, str] = (0.0, "")
     """The highest rate so far in messages a second, and the host that sent at this rate."""
 
@@ -97,11 +96,8 @@ class Checks:
                 return self._same_address(check)
             case e.NoInterfaceLeft(hosts):
                 found = [(host, self.testbed.interfaces(host)) for host in self.chooser.stable_hosts(hosts)]
-                return (
-                    _summary([f"{host} has {count} of them" for host, count in found if count])
-                    if found
-                    else NO_MATCHING_HOST
-                )
+                failures = [f"{host} has {count} of them" for host, count in found if count]
+                return _summary(failures) if found else NO_MATCHING_HOST
             case e.Bounded():
                 return self._bounded(check)
             case e.Told(problem, hosts):
@@ -151,10 +147,8 @@ class Checks:
         if len(digests) > 1:
             failures.append(f"they know {len(digests)} different things")
         if not failures:
-            members, expected = (
-                self.testbed.members(hosts[0], mesh).keys() - removable,
-                self.truth.members[mesh] - removable,
-            )
+            members = self.testbed.members(hosts[0], mesh).keys() - removable
+            expected = self.truth.members[mesh] - removable
             if members != expected and not self.truth.sides:
                 failures.append(f"{hosts[0]} {_difference('have {} as a member', members, expected)}")
         return failures
@@ -189,9 +183,8 @@ class Checks:
         failures = [(host, missed) for host, missed in self._unnoticed(hosts, mesh, action, subjects) if missed]
         if (len(hosts) - len(failures)) / len(hosts) >= check.at_least:
             return ""
-        return _summary(
-            [f"{host} has not noticed it for {_names(missed)}" for host, missed in failures[:MAX_NAMED]], len(failures)
-        )
+        texts = [f"{host} has not noticed it for {_names(missed)}" for host, missed in failures[:MAX_NAMED]]
+        return _summary(texts, len(failures))
 
     def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
         """Describe how a later event has reverted this one, so that members cannot observe it. Empty if none has."""
@@ -199,10 +192,9 @@ class Checks:
             back = [host for host in subjects if self.truth.running(host)]
             return f"{_names(back)} came back" if back else ""
         if action.visible_change is VisibleChange.HOSTS_BACK:
-            taken_down: set[str] = set()
-            for number, hosts in self.chooser.subjects.items():
-                if number > index and self.script.timeline[number].action.visible_change is VisibleChange.HOSTS_GONE:
-                    taken_down.update(hosts)
+            later = [number for number in self.chooser.subjects if number > index]
+            stops = [n for n in later if self.script.timeline[n].action.visible_change is VisibleChange.HOSTS_GONE]
+            taken_down = {host for number in stops for host in self.chooser.subjects[number]}
             gone = [host for host in subjects if not self.truth.running(host) and host in taken_down]
             return f"{_names(gone)} went again" if gone else ""
         healed = isinstance(action, a.Partition) and not self.truth.sides
@@ -238,9 +230,8 @@ class Checks:
         for side, leaders in leaders_by_side.items():
             (leader, _), *others = leaders.most_common()
             if others:
-                failures.append(
-                    " and ".join(f"{count} follow {name}" for name, count in leaders.most_common(MAX_NAMED))
-                )
+                factions = (f"{count} follow {name}" for name, count in leaders.most_common(MAX_NAMED))
+                failures.append(" and ".join(factions))
             elif leader not in members or not self.truth.can_send(leader) or self._side(leader) != side:
                 failures.append(f"all follow {leader}")
         return _summary(failures)
@@ -358,11 +349,8 @@ class Checks:
         busiest, peak = passed.most_common(1)[0]
         # A host sends all traffic that leaves its mesh over one path, so the senders are the independent draws.
         random_factor = max_bin_load(len(senders), len(over)) * len(over) / len(senders)
-        return (
-            f"{busiest} has {peak / mean:.2f} times the average"
-            if peak / mean > max(check.factor, random_factor)
-            else ""
-        )
+        limit = max(check.factor, random_factor)
+        return f"{busiest} has {peak / mean:.2f} times the average" if peak / mean > limit else ""
 
     def _leads_through(self, check: e.LeadsThrough) -> str:
         over, chosen = set(self.chooser.stable_hosts(check.over)), self.chooser.stable_hosts(check.hosts)
@@ -399,8 +387,8 @@ def _summary(failures: list[str], count: int = 0) -> str:
 
 
 def max_bin_load(draws: int, choices: int, probability: float = FALSE_ALARM_RATE) -> int:
-    """Balls into bins: the load that the fullest of `choices` equally likely bins exceeds with a probability below
-    `seldom`, after `draws` independent draws."""
+    """Balls into bins: the load of the fullest of `choices` bins after `draws` uniform draws. A higher load is less
+    likely than `probability`."""
     if choices < 2:
         return draws
     outcomes = 0

@@ -86,7 +86,6 @@ class GroundTruth:
         self._resumed_at: dict[str, float] = {}
 
     def apply(self, act: ResolvedAction, now: float) -> None:
-        """Record an action that the testbed has applied."""
         action = act.action
         verb = a.Resume if isinstance(action, a.Pause) and act.undo else type(action)
         if verb in _TRANSITIONS:
@@ -94,8 +93,7 @@ class GroundTruth:
                 self._apply_to_host(host, verb, now)
         match action:
             case a.Partition():
-                # Hosts that were on different sides of an earlier partition may be on the same side now. Clients may be
-                # cut off from the peers that they use.
+                # The sides of an earlier partition may reconnect, and clients may lose their peers.
                 clients = [host for host, group in self.groups.items() if group.role == "client"]
                 self._mark_recovered((*self.sides, *clients), now)
                 self.sides = {host: number for number, side in enumerate(act.sides) for host in side}
@@ -157,8 +155,7 @@ class GroundTruth:
         self.host_states[host] = state
 
     def expire_certificates(self, now: float) -> None:
-        """End the membership of hosts whose certificates have expired on all clocks. While the clocks disagree, both
-        outcomes are correct."""
+        """Remove the members whose certificates have expired on all clocks. Until then, either outcome is correct."""
         if not self._certificate_expiry:
             return
         slowest_clock = now + min(self._clock_ahead.values())
@@ -217,11 +214,10 @@ class GroundTruth:
         return [host for host in self.hosts if host in members and self.running(host)]
 
     def same_side(self, one: str, other: str) -> bool:
-        """Whether no partition separates the two hosts."""
         return not self.sides or self.sides.get(one, -1) == self.sides.get(other, -1)
 
     def expected_dead(self, mesh: str, host: str) -> frozenset[str]:
-        """The members that a host should think dead once the mesh has settled."""
+        """The members that a host should consider dead once the mesh has settled."""
         others = self.members[mesh] - {host}
         return frozenset(other for other in others if not self.can_send(other) or not self.same_side(host, other))
 

@@ -46,8 +46,7 @@ class HostChooser:
         return sampled
 
     def sides(self, sides: Iterable[Selection]) -> tuple[tuple[str, ...], ...]:
-        """Resolve the sides of a partition. Hosts that no side selects go to the side with `rest`, or else form a side
-        of their own."""
+        """Resolve the sides of a partition. Unselected hosts join the side with `rest`, or else form their own."""
         resolved: list[tuple[str, ...]] = []
         assigned: set[str] = set()
         rest_side: int | None = None
@@ -65,14 +64,12 @@ class HostChooser:
         return tuple(resolved)
 
     def sample(self, among: Sequence[T], count: int) -> list[T]:
-        """A random sample of at most `count` items."""
         return self._random.sample(among, min(count, len(among)))
 
     def leader(self, mesh: str) -> str | None:
         mesh = self._script.mesh(mesh)
-        return most_followed_leader(
-            self._testbed.daemon_view(host, mesh) for host in self._truth.running_members(mesh)
-        )[0]
+        views = (self._testbed.daemon_view(host, mesh) for host in self._truth.running_members(mesh))
+        return most_followed_leader(views)[0]
 
     def _resolve(self, selector: Selector) -> Iterable[str]:
         truth = self._truth

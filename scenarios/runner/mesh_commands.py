@@ -22,8 +22,7 @@ OnResult = Callable[[Mapping[str, Any] | None], None]
 
 class Request(Protocol):
     def __call__(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
-        """Send a command without waiting. Raises `LocalError` if it is refused at once. A later refusal is reported to
-        the observer."""
+        """Send a command without waiting. Raises `LocalError` if refused at once, else tells the observer later."""
 
 
 class Invitations:
@@ -47,8 +46,7 @@ class Invitations:
                 self.use(mesh, callback)
 
     def use(self, mesh: str, callback: Callable[[str], None]) -> bool:
-        """Call `callback` with the newest token, as soon as no request is pending. Returns False if there is neither a
-        token nor a pending request."""
+        """Call `callback` with the newest token once no request is pending. False if no token exists or is pending."""
         if self._pending[mesh]:
             self._waiting.setdefault(mesh, []).append(callback)
         elif mesh in self._newest:

@@ -12,10 +12,8 @@ from scenarios.runner.time_series import TimeSeries
 @dataclass(frozen=True, slots=True)
 class Verdict:
     line: int
-    """The line in the script."""
     about: str
-    """The expectation as written, such as `eventually: converged`, or the name of an event that could not be executed.
-    `held` says whether it passed."""
+    """The expectation, such as `eventually: converged`, or the name of an event that could not be executed."""
     held: bool
     at: float
     """When the verdict was reached, in seconds since the end of setup."""
@@ -26,8 +24,7 @@ class Verdict:
 
     @property
     def when(self) -> str:
-        """The section of the expectation: `always`, `eventually` or `at-end`. `run` if the run was aborted, and empty
-        if an event could not be executed."""
+        """`always`, `eventually` or `at-end`; `run` if the run was aborted; empty for an event that failed."""
         word, colon, _ = self.about.partition(": ")
         return word if colon and word in ("always", "eventually", "at-end", "run") else ""
 

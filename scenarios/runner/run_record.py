@@ -67,14 +67,11 @@ class RecordedRun:
     marks: tuple[str, ...]
     """The trace digest after each second of a simulated run."""
     version: str = __version__
-    """The version of smegmesh that made the record."""
+    """The version of smegmesh that wrote the record."""
 
 
 def write(path: Path, run: Run, limits: Sequence[Limitation], result: RunResult) -> bool:
-    """Write the record of a run, and make its folder if necessary. Returns whether it replaced a different record.
-
-    Raises `LocalError`.
-    """
+    """Write the record of a run. Returns whether it replaced a different record. Raises `LocalError`."""
     record = orjson.dumps({
         "form": FORMAT_VERSION,
         "version": __version__,
@@ -157,25 +154,21 @@ def read(path: Path) -> RecordedRun:
         raise LocalError("bad-record", f"{path} is not JSON: {error}", "see `run --report`") from error
     try:
         if fields["form"] != FORMAT_VERSION:
-            raise LocalError(
-                "bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORMAT_VERSION}"
-            )
-        verdicts = (
-            (_require_type(v["line"], int), _require_type(v["about"], str), v["held"] is True)
-            for v in fields["verdicts"]
-        )
-        marks = tuple(_require_type(mark, str) for mark in fields["marks"])
-        return RecordedRun(_parse_run(fields), tuple(verdicts), marks, _require_type(fields["version"], str))
+            hint = f"this version reads {FORMAT_VERSION}"
+            raise LocalError("bad-record", f"{path} has the form {fields['form']!r}", hint)
+        verdicts = ((_expect(v["line"], int), _expect(v["about"], str), v["held"] is True) for v in fields["verdicts"])
+        marks = tuple(_expect(mark, str) for mark in fields["marks"])
+        return RecordedRun(_parse_run(fields), tuple(verdicts), marks, _expect(fields["version"], str))
     except (KeyError, TypeError, ValueError) as error:
         raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
 
 
 def _parse_run(fields: Any) -> Run:
     run = Run(
-        parse(_require_type(fields["script"], str), _require_type(fields["source"], str)),
-        _require_type(fields["nodes"], int),
-        _require_type(fields["seed"], int),
-        _require_type(fields["world"], str),
+        parse(_expect(fields["script"], str), _expect(fields["source"], str)),
+        _expect(fields["nodes"], int),
+        _expect(fields["seed"], int),
+        _expect(fields["world"], str),
         float(fields["patience"]),
     )
     if run.world not in WORLDS:
@@ -187,7 +180,7 @@ def _parse_run(fields: Any) -> Run:
     return run
 
 
-def _require_type(value: object, kind: type[T]) -> T:
+def _expect(value: object, kind: type[T]) -> T:
     if not isinstance(value, kind) or isinstance(value, bool):
         raise TypeError(f"{type(value).__name__} where {'text' if kind is str else 'a number'} should be")
     return value

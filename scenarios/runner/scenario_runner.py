@@ -85,7 +85,6 @@ class ScenarioRunner:
         """Since when the next event has been waiting for its `after` condition."""
         self._condition_met_at: float | None = None
         self._sent_at_start: dict[str, tuple[int, int]] = {}
-        """By host: messages and bytes."""
 
     def run(self) -> RunResult:
         """Run the whole script. Raises `LocalError` if the testbed or a daemon fails."""

@@ -52,7 +52,7 @@ class DaemonView:
     digest: Hashable
     """Equal for two daemons that have the same membership documents."""
     silent: frozenset[str]
-    """The members that the daemon thinks dead, or whose daemons it thinks down."""
+    """The members that the daemon considers dead, or whose daemons it considers down."""
     leader: str | None
 
 
@@ -77,8 +77,7 @@ class Observer(Protocol):
     def report_liveness(
         self, host: str, mesh: str, gone: tuple[str, ...], back: tuple[str, ...], pruned: tuple[str, ...]
     ) -> None:
-        """A daemon now considers the members `gone` dead or down, and the members `back` alive. It has pruned the
-        members `pruned`."""
+        """A daemon now considers the members `gone` dead or down and `back` alive, and has pruned `pruned`."""
 
     def report_loop(self, path: tuple[str, ...]) -> None:
         """A packet would loop along this path."""
@@ -130,14 +129,13 @@ class Testbed(Protocol):
         """Like `ping_pairs`, but with all hosts that relay the packets."""
 
     def path(self, sender: str, to: str) -> str:
-        """How `sender` reaches `to`, as its daemon shows it to people: `direct`, `relay`, `tcp` or `none`."""
+        """How `sender` reaches `to`, as `smeg-cli members` shows it: `direct`, `relay`, `tcp` or `none`."""
 
     def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
-        """Trace packets to an advertised prefix. A packet has arrived if the last host forwards it out of the
-        testbed."""
+        """Trace packets to an advertised prefix. They have arrived if the last host forwards them out of the mesh."""
 
     def interfaces(self, host: str) -> int:
-        """How many WireGuard interfaces a host has."""
+        """The number of WireGuard interfaces on a host."""
 
     def deepest_queue(self) -> int:
         """The peak length of any actor's inbox."""
@@ -149,5 +147,4 @@ class Testbed(Protocol):
         """The messages and bytes that each host has sent so far."""
 
     def marks(self) -> tuple[str, ...]:
-        """A digest of the event trace after each full second, to compare a replay with the original. Empty if the
-        testbed is not deterministic."""
+        """A digest of the event trace after each second, for comparing replays. Empty on the real testbed."""

@@ -80,8 +80,7 @@ class TimeSeries:
         """Record an applied action. `event` is its index in the timeline."""
         if len(self.acts) < MAX_CHANGES:
             self.acts.append((round(now, 6), event, act.undo))
-        # A certificate counts as expired once all clocks agree, so a jump of one clock can end the membership of other
-        # hosts.
+        # A certificate expires once all clocks agree, so one clock's jump can remove other members.
         for host in self._truth.hosts if isinstance(act.action, a.Clock) else act.hosts:
             state = self._state(host)
             if state != self._states[host] and len(self.transitions) < MAX_CHANGES:
@@ -89,7 +88,7 @@ class TimeSeries:
             self._states[host] = state
 
     def sample(self) -> None:
-        """Called once a second."""
+        """Call this once a second."""
         self._skipped += 1
         if self._skipped >= self._seconds_per_sample:
             self._take_sample(self._testbed.now)

@@ -7,25 +7,8 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from scenarios.script.selectors import Selection
-from scenarios.script.values import (
-    Factor,
-    Offset,
-    Seconds,
-    Share,
-)
-from scenarios.script.verb import (
-    AT_ONCE,
-    FOREVER,
-    Category,
-    Every,
-    Hosts,
-    LastingFault,
-    Lasts,
-    LastsAlone,
-    RandomFault,
-    Verb,
-    VisibleChange,
-)
+from scenarios.script.values import AT_ONCE, FOREVER, Every, Factor, Hosts, Lasts, LastsAlone, Offset, Seconds, Share
+from scenarios.script.verb import Category, LastingFault, RandomFault, Verb, VisibleChange
 
 DEFAULT_DOWNTIME = Seconds(1.0)
 NO_JUMP = Offset(0.0)

@@ -7,13 +7,8 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from scenarios.script.selectors import Selection
-from scenarios.script.values import (
-    FIRST_MESH,
-    Count,
-    Mesh,
-    Seconds,
-)
-from scenarios.script.verb import AT_ONCE, Category, Command, Every, Hosts, VisibleChange
+from scenarios.script.values import AT_ONCE, FIRST_MESH, Count, Every, Hosts, Mesh, Seconds
+from scenarios.script.verb import Category, Command, VisibleChange
 
 AN_HOUR = Seconds(3600.0)
 FOUNDER = Selection(())

@@ -28,8 +28,7 @@ SETTINGS = {
     "repairInterval": "repair_interval",
     "hideAfter": "hide_after",
 }
-"""The configuration keys that a script can set for all daemons, with the simulator's names for them. Their values are
-in seconds."""
+"""The configuration keys (all durations) that a script can set for all daemons, with the simulator's names."""
 MIN_NODES = 2
 MAX_NODES = 20_000
 """The smallest and the largest number of hosts in a run."""
@@ -140,9 +139,8 @@ class Script:
     lasts: Seconds = DEFAULT_RUN_ON
     """The minimum time for which the run continues after the last event."""
     source: str = field(default="", compare=False)
-    """The file from which the script was read."""
+    """The file from which `text` was read."""
     text: str = field(default="", compare=False)
-    """The text of that file."""
 
     def group(self, name: str) -> Group:
         return next(group for group in self.hosts if group.name == name)
@@ -223,24 +221,21 @@ class Script:
         return sum(sizes) if len(sizes) == len(self.hosts) else 0
 
     def counts(self, nodes: int) -> dict[str, int]:
-        """The number of hosts in each group if there are `nodes` in all. Raises `LocalError` if the groups do not add
-        up to that."""
+        """The size of each group in a run with `nodes` hosts. Raises `LocalError` if the groups do not add up."""
         counts = {group.name: _group_size(group, nodes) for group in self.hosts if group.count != REST}
-        remaining = nodes - sum(counts.values())
+        spare = nodes - sum(counts.values())
         rest_groups = [group.name for group in self.hosts if group.count == REST]
         where = f"{self.source or self.name}:{min(group.line for group in self.hosts)}: hosts"
-        if remaining < len(rest_groups):
+        if spare < len(rest_groups):
             minimum = sum(counts.values()) + len(rest_groups)
             hint = f"at least --nodes {minimum}, or `nodes: {minimum}` in the script"
             raise LocalError("too-few-nodes", f"{where}: need more than {nodes} in all", hint)
         # Percentages are rounded down, so a few hosts may be left over.
-        if not rest_groups and remaining >= (1 if self.fixed else len(self.hosts)):
+        if not rest_groups and spare >= (1 if self.fixed else len(self.hosts)):
             hint = (f"--nodes {self.fixed}, or " if self.fixed else "") + "a group with `count: rest`"
-            raise LocalError(
-                "too-many-nodes", f"{where}: their counts add up to {nodes - remaining}, not {nodes}", hint
-            )
+            raise LocalError("too-many-nodes", f"{where}: their counts add up to {nodes - spare}, not {nodes}", hint)
         for index, name in enumerate(rest_groups):
-            counts[name] = len(range(index, remaining, len(rest_groups)))
+            counts[name] = len(range(index, spare, len(rest_groups)))
         return {group.name: counts[group.name] for group in self.hosts}
 
     def names(self, nodes: int) -> Iterator[tuple[str, Group]]:

@@ -50,8 +50,7 @@ def _references(item: Action | Check) -> Iterator[tuple[NameKind, str]]:
 
 
 def check_hosts(script: Script, nodes: int) -> None:
-    """Check that all hosts that a script names exist if there are `nodes` hosts in all. Raises `LocalError` if one does
-    not."""
+    """Raise `LocalError` if the script names a host that does not exist in a run with `nodes` hosts."""
     counts, errors = script.counts(nodes), set()
     for line, item in script.actions_and_checks():
         for name in references(item, "group or host", "client") - counts.keys():

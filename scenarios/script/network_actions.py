@@ -7,24 +7,8 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from scenarios.script.selectors import EVERYONE, Rest, Selection
-from scenarios.script.values import (
-    MAX_COUNT,
-    Seconds,
-    Share,
-    Sides,
-)
-from scenarios.script.verb import (
-    FOREVER,
-    Category,
-    Hosts,
-    LastingFault,
-    Lasts,
-    LastsAlone,
-    LinkFeature,
-    RandomFault,
-    Verb,
-    VisibleChange,
-)
+from scenarios.script.values import FOREVER, MAX_COUNT, Hosts, Lasts, LastsAlone, Seconds, Share, Sides
+from scenarios.script.verb import Category, LastingFault, LinkFeature, RandomFault, Verb, VisibleChange
 
 BETWEEN_PACKETS = Seconds(0.5)
 FLAP_DOWN = Seconds(2.0)
@@ -103,7 +87,7 @@ class Loss(LastingFault):
 
     needs = LinkFeature.DROP_AT_RANDOM
     affects_network = True
-    # With more loss, a member of a small mesh sometimes loses four heartbeats in a row, and is thought dead.
+    # With more loss, a member of a small mesh can miss four heartbeats in a row, and be declared dead.
     in_random_scripts = RandomFault(2, "network", (10, 30, 90), ("loss: {share: 2 %, lasts: SECONDS}",))
 
     @property

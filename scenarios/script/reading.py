@@ -112,7 +112,7 @@ class ScriptReader(YamlReader):
         for name, (line, node) in entries.items():
             location = f"hosts.{shown_key(name)}"
             for label in self._label(name, line, location):
-                # If a group has a mistake, go on with its name and with everything else that could be read.
+                # After an error, keep the group's name and its valid fields, so that validation can continue.
                 group = self._build(Group, node, location, line, name=label, line=line)
                 groups.append(group or Group(**{"count": REST, **self._partly_read}))
         if not groups and not self.mistakes:
@@ -159,9 +159,8 @@ class ScriptReader(YamlReader):
 
     def _event(self, node: Node) -> Iterator[Event]:
         line, errors_before = line_of(node), len(self.mistakes)
-        entries = self._known_entries(
-            node, "timeline", [*EVENT_KEYS, *VERBS], "a mapping with one verb, like `kill: leader`"
-        )
+        expected = "a mapping with one verb, like `kill: leader`"
+        entries = self._known_entries(node, "timeline", [*EVENT_KEYS, *VERBS], expected)
         found = [(verb, *entries[verb]) for verb in VERBS if verb in entries]
         verb, action = "", None
         if len(found) == 1:
@@ -275,9 +274,8 @@ class ScriptReader(YamlReader):
         """Yield the value of a field, or report an error."""
         errors_before = len(self.mistakes)
         if spec.type is Sides:
-            parsed_value: Any = tuple(
-                self._values(side, location, spec.kind) for side in self._items(node, location, MAX_LIST)
-            )
+            sides = self._items(node, location, MAX_LIST)
+            parsed_value: Any = tuple(self._values(side, location, spec.kind) for side in sides)
         elif spec.kind.many:
             parsed_value = self._values(node, location, spec.kind)
         else:
@@ -341,11 +339,8 @@ def read(path: Path) -> tuple[Script, str]:
         text = decode(path.read_bytes())
     except OSError as error:
         matches = get_close_matches(path.name, [one.stem for one in library()], 1)
-        hint = (
-            f"did you mean {matches[0]}?"
-            if matches
-            else "name a file that exists, or one that `smeg-scenario list` names"
-        )
+        general_hint = "name a file that exists, or one that `smeg-scenario list` names"
+        hint = f"did you mean {matches[0]}?" if matches else general_hint
         raise LocalError("script-unreadable", f"cannot read {path}: {error}", hint) from error
     script = parse(text, str(path))
     return script, script.text

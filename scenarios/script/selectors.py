@@ -129,7 +129,7 @@ RESERVED = frozenset({"everyone", "rest", "running", "down", "leader", "role", "
 
 
 def read_selector(text: str) -> Selector:
-    """Raises `ValueError`, which says what is wrong."""
+    """Raises `ValueError` with a message for the user."""
     text = single_spaced(text)
     for _, pattern, build in _FORMS:
         found = re.fullmatch(pattern, text)

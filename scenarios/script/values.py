@@ -36,8 +36,14 @@ ProblemCode = NewType("ProblemCode", str)
 Sides = NewType("Sides", tuple[Selection, ...])
 """The sides of a partition, each with its hosts."""
 
+Hosts = Annotated[Selection, "which hosts"]
+Every = Annotated[Seconds, "the time between one host and the next; 0 is all at once"]
+Lasts = Annotated[Seconds, "how long it lasts; 0 is until another event ends it"]
+LastsAlone = Annotated[Seconds, "how long it lasts; 0 is to the end of the run"]
+FOREVER = AT_ONCE = Seconds(0.0)
+
 MAX_DURATION = 30 * 24 * 3600.0
-"""In seconds. The longest duration that a script can contain."""
+"""In seconds."""
 MIB = 1024 * 1024
 MAX_COUNT = 100_000
 """The highest number that a script can contain, for example of hosts or messages."""
@@ -67,14 +73,12 @@ def seconds(text: str) -> Seconds:
 
 
 def offset(text: str) -> Offset:
-    """A duration. A - before it means back in time."""
     if text.startswith("-"):
         return Offset(-seconds(text[1:].lstrip()))
     return Offset(seconds(text))
 
 
 def share(text: str) -> Share:
-    """For example `5 %`."""
     normalized = notation.single_spaced(text)
     digits = normalized.removesuffix("%").rstrip()
     if not normalized.endswith("%") or _NUMBER.fullmatch(digits) is None:
@@ -132,10 +136,8 @@ def prefix(text: str) -> IPv6Network:
 def one_of(*words: str) -> ValueType:
     def read(text: str) -> str:
         if text not in words:
-            matches = get_close_matches(text[:64], words, 1)
-            raise ValueError(
-                f"{short_repr(text)} is none of these" + (f" (did you mean {matches[0]}?)" if matches else "")
-            )
+            near = get_close_matches(text[:64], words, 1)
+            raise ValueError(f"{short_repr(text)} is none of these" + (f" (did you mean {near[0]}?)" if near else ""))
         return text
 
     return ValueType(f"one of {', '.join(words)}", read)

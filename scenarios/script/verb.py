@@ -1,4 +1,4 @@
-"""Defines the base classes of verbs, the actions in a script's timeline (`actions.py`), and their common fields.
+"""Defines the base classes of verbs, the actions in a script's timeline (`actions.py`).
 
 A verb overrides these attributes to tell the runner, the checks, the reports and the script generator how to treat it.
 """
@@ -7,17 +7,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Annotated, ClassVar, Literal
+from typing import ClassVar, Literal
 
 from scenarios.script.selectors import Selection
-from scenarios.script.values import Seconds
-
-Hosts = Annotated[Selection, "which hosts"]
-Every = Annotated[Seconds, "the time between one host and the next; 0 is all at once"]
-Lasts = Annotated[Seconds, "how long it lasts; 0 is until another event ends it"]
-LastsAlone = Annotated[Seconds, "how long it lasts; 0 is to the end of the run"]
-FOREVER = Seconds(0.0)
-AT_ONCE = Seconds(0.0)
 
 
 class Category(Enum):

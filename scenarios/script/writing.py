@@ -112,7 +112,6 @@ def _percentage(share: float) -> str:
 
 
 def selector(one: Selector) -> str:
-    """A selector as it is written in a script."""
     match one:
         case s.Everyone() | s.Rest() | s.Running() | s.Down():
             return type(one).__name__.lower()

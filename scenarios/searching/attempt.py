@@ -26,10 +26,9 @@ IMPOSSIBLE_EVENT = "cannot be done"
 @dataclass(frozen=True, slots=True)
 class Outcome:
     failures: dict[str, str]
-    """A description by kind of failure, in chronological order. A kind names a check, a crashed actor, or an event that
-    could not be executed."""
+    """Descriptions in chronological order, by kind: a check, a crashed actor, or an event that failed."""
     seconds: float = 0.0
-    """The length of the run in virtual time."""
+    """In virtual time."""
     acts: Counter[str] = field(default_factory=Counter)
     """By verb: how many hosts it affected. An action on the network as a whole counts as one."""
     lines: frozenset[int] = frozenset()
@@ -37,8 +36,7 @@ class Outcome:
 
 
 def attempt(run: Run, stop_on: Collection[str] = ()) -> Outcome:
-    """Run a script to its end, or until one of the checks in `stop_on` fails. Raises `LocalError` if the simulator does
-    not support the script."""
+    """Run a script to its end, or until a check in `stop_on` fails. Raises `LocalError` if it is unsupported."""
     script = run.script
     check_hosts(script, run.nodes)
     testbed = SimulatedTestbed(script, run.nodes, run.seed)

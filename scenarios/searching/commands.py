@@ -38,6 +38,8 @@ class BoundedFloat(click.FloatRange):
 
 SEED = BoundedInt(-MAX_SEED, MAX_SEED)
 SCRIPT_SEED = BoundedInt(0, MAX_SEED)
+_MINUTES = BoundedFloat(0, 60 * 24 * 30)
+_FOLDER = click.Path(path_type=Path, file_okay=False)
 
 
 @click.command("draw")
@@ -54,9 +56,7 @@ def draw_command(seed: int) -> None:
 @click.option("--seeds", type=BoundedInt(1, 1000), default=1, help="Try up to this many seeds until one fails.")
 @click.option("--tries", type=BoundedInt(1, 100_000), default=200, show_default=True, help="The limit on runs.")
 @click.option("--out", type=click.Path(path_type=Path, dir_okay=False), help="Where to write the smaller scenario.")
-def shrink_command(
-    file: str, nodes: int | None, seed: int | None, seeds: int, tries: int, out: Path | None
-) -> None:  # fmt: skip
+def shrink_command(file: str, nodes: int | None, seed: int | None, seeds: int, tries: int, out: Path | None) -> None:
     """Reduce a failing scenario to the least that still fails.
 
     FILE is a scenario or the record of a run. The result has as few hosts and events as possible.
@@ -106,23 +106,13 @@ def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) 
 
 
 @click.command("soak")
-@click.option(
-    "--minutes",
-    type=BoundedFloat(0, 60 * 24 * 30),
-    default=10.0,
-    show_default=True,
-    help="Stop after this much real time.",
-)
+@click.option("--minutes", type=_MINUTES, default=10.0, show_default=True, help="Stop after this much real time.")
 @click.option("--hours", type=BoundedFloat(0, 1e6), default=0.0, help="Stop after this much simulated time.")
 @click.option("--seed", type=SCRIPT_SEED, default=1, show_default=True, help="The seed of the first scenario.")
 @click.option(
     "--jobs", type=BoundedInt(1, 256), default=1, show_default=True, help="How many scenarios to run in parallel."
 )
-@click.option(
-    "--keep",
-    type=click.Path(path_type=Path, file_okay=False),
-    help="A folder for failures. The next soak with it continues.",
-)
+@click.option("--keep", type=_FOLDER, help="A folder for failures. The next soak with it continues.")
 @click.option("--tries", type=BoundedInt(1, 10_000), default=60, show_default=True, help="Runs to reduce one failure.")
 def soak_command(minutes: float, hours: float, seed: int, jobs: int, keep: Path | None, tries: int) -> None:
     """Play random scenarios in the simulator to find failures."""

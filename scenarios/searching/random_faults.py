@@ -46,7 +46,7 @@ FAULTS = (
 CATASTROPHES = 0.1
 """The fraction of the scripts that may have a mass outage."""
 GAPS = (0, 0, 1, 2, 3, 5, 8, 15, 30, 60)
-"""Seconds between two faults."""
+"""The possible seconds between two faults."""
 COOLDOWN = 10.0
 """Seconds after a fault in which its hosts get no other one."""
 KNOWN_WITHIN = 15.0
@@ -69,7 +69,7 @@ class FaultGenerator:
         self.expected: list[tuple[str, str, float]] = []
         """The `known-by-all` expectations: the event, the mesh, and the timeout in seconds."""
         self.left: set[str] = set()
-        """Hosts that have left a mesh or were evicted."""
+        """The hosts that have left a mesh or were evicted."""
         self._outsiders = self._hosts(begins=Begins.OUTSIDE)
         self._now = 5.0
         self._busy_until: dict[str, float] = {}
@@ -167,8 +167,7 @@ class FaultGenerator:
         return _yaml_list(chosen), chosen
 
     def _take_leaver(self, mesh: str) -> tuple[str, list[str]]:
-        """Choose a member to leave, and add it to `left`. Spares founders, who invite and evict, and the last two
-        peers."""
+        """Choose a member to leave, and add it to `left`. Founders and the last two peers are never chosen."""
         founders = self._topology.founders(self._topology.nodes).values()
         members = [name for name in self._hosts() if group_of(name) in self._topology.meshes[mesh]]
         members = [name for name in members if name not in self.left and name not in founders]

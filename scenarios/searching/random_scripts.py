@@ -19,7 +19,7 @@ from smeg.replacing import replace
 
 RECOVERY_EVENT = "mended"
 WITH_PACKET_CHECKS = 0.5
-"""The share of the scripts with one mesh and without exits that also check packets. These checks cost the most."""
+"""The fraction of the scripts with one mesh and no exit node that also run the expensive data plane checks."""
 RECOVERY_TIME = 25.0
 """Seconds allowed for recovery after the last fault, in addition to five heartbeat intervals."""
 DEFAULT_INTERVAL = Seconds(5.0)

@@ -19,15 +19,13 @@ from smeg.replacing import replace
 
 
 def only_checks(script: Script, kinds: Collection[str], lines: Collection[int] = ()) -> Script:
-    """The script with only those expectations that use one of these checks. If `lines` is not empty, they must also be
-    on one of these lines."""
+    """The script with only the expectations that use these checks and, if `lines` is given, are on these lines."""
     expect = (one for one in script.expect if e.WORDS[type(one.check)] in kinds)
     return replace(script, expect=tuple(one for one in expect if not lines or one.line in lines))
 
 
 def without_events(script: Script, indexes: Collection[int]) -> Script | None:
-    """The script without these events, and without everything that refers to them. None if this removes all
-    expectations."""
+    """The script without these events and all references to them. None if no expectation would remain."""
     removed = {event.name for index, event in enumerate(script.timeline) if index in indexes}
     kept: list[Event] = []
     before = skipped_time = 0.0

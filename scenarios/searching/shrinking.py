@@ -23,7 +23,7 @@ from smeg.replacing import replace
 OTHER_SEEDS = 8
 """The number of further seeds to try with fewer hosts, because another size changes all random choices."""
 Attempt = Callable[[Run, Collection[str]], Outcome]
-"""Plays a run to its end, or until one of these checks has failed."""
+"""Executes a run to its end, or until one of these checks fails."""
 Progress = Callable[[str], None]
 
 
@@ -47,8 +47,7 @@ class Shrinker:
         self._progress = progress
         self._runs = 0
         self._target_kinds = frozenset([*outcome.failures][:1])
-        """The kind of the original run's first failure, which a candidate must reproduce. Later failures may be mere
-        consequences."""
+        """The kind of the first failure, which a candidate must reproduce. Later failures may be consequences."""
         self._original_kinds = frozenset(outcome.failures)
         # With fixed numbers of hosts instead of shares, the names and the random choices stay the same.
         self._best = replace(run, script=r.resized(run.script, run.script.counts(run.nodes)))
@@ -56,8 +55,7 @@ class Shrinker:
         self._tried: set[tuple[str, int]] = set()
 
     def shrink(self) -> ShrinkResult:
-        """Make the script smaller until no smaller version fails, all permitted runs are used, or the user presses
-        Ctrl-C."""
+        """Shrink until no candidate fails, the limit on runs is reached, or the user presses Ctrl-C."""
         interrupted = False
         try:
             self._search()
@@ -93,7 +91,7 @@ class Shrinker:
             self._runs += 1
             outcome = self._attempt(run, self._target_kinds)
         except LocalError:
-            # A script that cannot be read or played is not a smaller version.
+            # A script that cannot be parsed or run is no candidate.
             return False
         new = outcome.failures.keys() - self._original_kinds
         if not self._target_kinds & outcome.failures.keys() or any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new):

@@ -35,7 +35,6 @@ MAX_KEPT = 100
 """The limit on saved failures. Later ones are only counted."""
 QUEUED_PER_JOB = 2
 PROGRESS_INTERVAL = 20.0
-"""Seconds between two lines of progress."""
 
 
 @dataclass(slots=True)
@@ -44,7 +43,7 @@ class SoakState:
     following: int
     """The next seed."""
     seconds: float = 0.0
-    """The virtual time that was played."""
+    """The total virtual time."""
     scripts: int = 0
     acts: dict[str, int] = field(default_factory=dict)
     """By verb: how many hosts it affected (`deeds` in the JSON)."""
@@ -77,7 +76,7 @@ class SoakState:
 @dataclass(frozen=True, slots=True)
 class SoakLimits:
     minutes: float
-    """The limit of real time."""
+    """Wall-clock time."""
     hours: float
     """The limit of virtual time, including earlier soak tests with the same state. 0 means no limit."""
     jobs: int
@@ -110,9 +109,8 @@ def soak(state: SoakState, limits: SoakLimits, keep: Path | None, progress: Call
                 if outcome.failures:
                     progress(f"drawn-{seed} fails: {next(iter(outcome.failures.values()))}")
                     if keep is not None and str(seed) in state.failed:
-                        _save_failure(
-                            keep, seed, outcome, pool.submit(shrink_random_script, seed, limits.tries).result()
-                        )
+                        shrunk = pool.submit(shrink_random_script, seed, limits.tries).result()
+                        _save_failure(keep, seed, outcome, shrunk)
                 if keep is not None:
                     save(state, keep)
                 if time.monotonic() > reported_at + PROGRESS_INTERVAL:
@@ -150,10 +148,7 @@ def _outcomes(pool: Executor, state: SoakState, limits: SoakLimits, deadline: fl
 
 
 def _save_failure(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
-    text = write(
-        draw(seed),
-        [f"It fails with --seed {seed}:", *(f"  {description}" for description in outcome.failures.values())],
-    )
+    text = write(draw(seed), [f"It fails with --seed {seed}:", *(f"  {line}" for line in outcome.failures.values())])
     write_file(folder / f"drawn-{seed}.yaml", text.encode())
     write_file(folder / f"drawn-{seed}-shrunk.yaml", shrunk.encode())
 
@@ -165,8 +160,7 @@ def save(state: SoakState, folder: Path) -> None:
 
 
 def load(folder: Path, first: int) -> SoakState:
-    """Read the state in a folder, or start a new one at the seed `first`. Raises `LocalError` if the file is
-    invalid."""
+    """Read the state in a folder, or start at the seed `first`. Raises `LocalError` if the file is invalid."""
     path = folder / STATE_FILE
     if not path.exists():
         return SoakState(first, first)

@@ -117,14 +117,14 @@ class MemoryDisk:
         pass
 
     def mark_root_exported(self, mesh: str) -> None:
-        """Not needed, because nothing is exported here."""
+        pass
 
     def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
         if mesh in self._meshes:
             self._meshes[mesh] = replace(self._meshes[mesh], worked=tuple(endpoints))
 
     def forget_root(self, mesh: str) -> None:
-        """Not needed, because nothing is exported here."""
+        pass
 
     def only_here(self) -> frozenset[str]:
         return frozenset()
@@ -146,8 +146,7 @@ class MemoryDisk:
         return clone
 
     def corrupt(self) -> None:
-        """Lose the database, as after the daemon has moved a corrupt one aside. Keys and meshes survive, because they
-        are in other files."""
+        """Lose the database, as if it were corrupt. Keys and meshes survive, because they are in other files."""
         for mesh, documents in self._documents.items():
             documents.clear()
             self._manifests[mesh] = replace(self._manifests.get(mesh, Manifest()), was_damaged=True)
@@ -261,8 +260,7 @@ class LiteralUnderlay:
 
 
 class NullDevice(WireGuardDeviceActor):
-    """A WireGuard device actor without an interface. Otherwise each of thousands of nodes would configure thousands of
-    peers."""
+    """A WireGuard device actor without an interface, so that thousands of nodes need not configure each other."""
 
     def begin(self, now: float) -> Iterable[Message]:
         return [m.InterfaceReady(self.mesh, "none", "dry-run", 51820)]

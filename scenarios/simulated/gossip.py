@@ -219,7 +219,7 @@ class SimulatedGossip(Actor):
         return _Route(target, bool(member.endpoints) and is_current)
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
-        """Called directly by the network, without an actor message, because the real transport reads sockets itself."""
+        """Called directly by the network, like the other `Receiver` methods. The real transport reads its sockets."""
         if (received := self._identify(curve, mesh, channel, payload)) is not None:
             self.emit((received,))
 
@@ -237,11 +237,9 @@ class SimulatedGossip(Actor):
         return received
 
     def connection_measured(self, curve: bytes, rtt: RoundTrip) -> None:
-        """Called by the network, like `arrive`."""
         self.address.tell(RttMeasured(curve, rtt))
 
     def connection_reset(self, curve: bytes) -> None:
-        """Called by the network, like `arrive`."""
         self.address.tell(Reset(curve))
 
     def _update_monitoring(self) -> None:

@@ -60,11 +60,8 @@ class Nat(Firewall):
         """The external port for a host's packet. Creates the mapping if necessary."""
         mapping = (site.name, own, None if self.keeps_ports else to)
         if mapping not in self.ports:
-            free = (
-                own
-                if self.keeps_ports and own not in self.reverse_ports
-                else FIRST_RANDOM_PORT + 7 * len(self.reverse_ports)
-            )
+            can_preserve = self.keeps_ports and own not in self.reverse_ports
+            free = own if can_preserve else FIRST_RANDOM_PORT + 7 * len(self.reverse_ports)
             self.ports[mapping] = free
             self.reverse_ports[free] = site, own
         return self.ports[mapping]
@@ -149,8 +146,7 @@ class Internet:
         self._nats = {site.nat.outside: site.nat for site in sites if site.nat is not None}
 
     def send(self, name: str, port: int, to: Endpoint) -> tuple[str, int, Endpoint] | None:
-        """Deliver a packet. Returns the receiving host, the port there, and the source endpoint after NAT. None if the
-        packet is dropped."""
+        """Deliver a packet. Returns the receiving host, its port and the source after NAT, or None on a drop."""
         if to.host == LOCALHOST:
             found = self._tcp.deliver(name, to.port)
             return found if found is not None and self._passes(name, found[0]) else None

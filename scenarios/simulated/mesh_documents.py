@@ -23,7 +23,7 @@ from smeg.replacing import replace
 GOSSIP_PORT = 51800
 WIREGUARD_PORT = 51820
 AGE = 24 * 3600
-"""Seconds since the mesh was made."""
+"""Seconds since the mesh was created."""
 LIFETIME = 300 * 24 * 3600
 
 
@@ -90,8 +90,7 @@ class MeshDocuments:
         via: tuple[NodeKey, ...] = (),
         extra: Mapping[str, str] | None = None,
     ) -> bytes:
-        """Sign a node's first record, with `extra` fields. A client publishes its relay peers `via` instead of
-        endpoints."""
+        """Sign a node's first record, with `extra` fields. A client publishes its relays `via`, not endpoints."""
         settings = MeshSettings(name, RoleSetting(role), (Endpoint(address, GOSSIP_PORT),), keepalive=25)
         own = settings.own_record(role, WIREGUARD_PORT)
         if role is NodeRole.CLIENT:

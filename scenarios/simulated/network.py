@@ -131,18 +131,17 @@ class Network:
         self.slow = False
         """Whether any link has a high latency. Only then are round-trip times reported."""
         self.loss = 0.0
-        """Share of all messages that never arrive."""
+        """The fraction of all messages that never arrive."""
         self.duplicate = 0.0
-        """Share of all messages that arrive twice."""
+        """The fraction of all messages that arrive twice."""
         self.reordered = 0.0
-        """Share of all messages that take up to `MAX_REORDER_FACTOR` times as long, so that later ones overtake
-        them."""
+        """The fraction of all messages that are delayed so much that later ones overtake them."""
         self.blocked: set[tuple[str, str]] = set()
         """Pairs of host names, each blocked in one direction."""
         self.apart: frozenset[tuple[str, str]] = frozenset()
         """Pairs without a common address family, which stay blocked after `heal`."""
         self.recorder: Callable[[str, str, bytes], None] | None = None
-        """Is called with the sender, the receiver and the payload of every message."""
+        """Receives the sender, the receiver and the payload of every message."""
         self._random = Random(f"{runtime.seed}/network").random
         self._latencies = _quantiles(median, sigma)
         self._by_key: dict[bytes, Station] = {}
@@ -163,7 +162,7 @@ class Network:
         return sum(station.messages for station in self._by_name.values())
 
     def station(self, curve: bytes, name: str, address: str) -> Station:
-        """The station of the host that has this key. It is made at the first call."""
+        """Get or create the station of the host with this key."""
         found = self._by_key.get(curve)
         if found is None:
             found = self._by_key[curve] = self._by_name[name] = Station(name, curve)
@@ -233,7 +232,7 @@ class Network:
         station.connections.clear()
 
     def power_off(self, station: Station) -> None:
-        """The host has lost its power, so others are not notified."""
+        """Unlike `refuse`, this sends no resets."""
         station.state, station.receiver = State.OFF, None
         station.connections.clear()
 
@@ -261,8 +260,7 @@ class Network:
         return self._by_name[name].curve
 
     def partition(self, *groups: Iterable[bytes]) -> None:
-        """Separate groups of CURVE keys, so that they cannot reach each other. All hosts that are in no group are one
-        more group."""
+        """Partition the network into these groups of CURVE keys. All remaining hosts form one more group."""
         for station in self._by_name.values():
             station.side = 0
         for number, group in enumerate(groups, start=1):

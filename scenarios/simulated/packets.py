@@ -93,7 +93,6 @@ class Packets:
         self._indexed: dict[tuple[str, str], Interface] = {}
 
     def put(self, host: str, mesh: str, state: InterfaceState) -> None:
-        """Store the current state of a host's interface in a mesh."""
         self.states.setdefault(host, {})[mesh] = state
         self.owners[mesh, state.public_key] = host
 
@@ -114,7 +113,6 @@ class Packets:
         return {mesh: self._interface(host, mesh) for mesh in self.states.get(host, {})}
 
     def remove(self, host: str) -> None:
-        """Remove all interfaces of a host."""
         self.states.pop(host, None)
 
     def remove_interface(self, host: str, key: bytes) -> None:
@@ -181,8 +179,7 @@ class Packets:
             at = next_host
 
     def _relay_peer(self, at: str, mesh: str, sender: bytes, to: bytes) -> WgPeer | None:
-        """The peer to which the host `at` relays a packet without decrypting it. None if it does not relay the
-        packet."""
+        """The peer to which the host `at` relays a packet without decrypting it, if any."""
         state = self.states.get(at, {}).get(mesh)
         if state is None or state.public_key == to or sender not in state.peers:
             return None

@@ -1,5 +1,4 @@
-"""Creates a simulated mesh with thousands of members at once, by writing its signed documents to the hosts' disks. The
-first host is the founder."""
+"""Creates a simulated mesh with thousands of members at once, by writing its signed documents to the hosts' disks."""
 
 from __future__ import annotations
 
@@ -29,7 +28,7 @@ def populate(
     certified: Mapping[Host, int] | None = None,
     extra: Mapping[Host, Mapping[str, str]] | None = None,
 ) -> str:
-    """Make these hosts members of a new mesh, on their disks. Returns the id of the mesh. The hosts are not started.
+    """Store a new mesh, founded by the first host, on these hosts' disks, without starting them. Returns its id.
 
     - `trusted`: whether their certificates allow them to advertise any prefix, and default routes
     - `certified`: for how many seconds from now the certificates of some hosts are valid

@@ -35,7 +35,7 @@ class Processor:
         """The seconds of a whole core that the actors have needed so far."""
 
     def set_share(self, share: float) -> None:
-        """From now on the host gets this share of a core, which is above 0."""
+        """Set the host's fraction of a core, which must be above 0."""
         self._advance()
         self._share = share
 

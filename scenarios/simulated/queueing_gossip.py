@@ -44,7 +44,7 @@ class UnreadMessages:
 
     @property
     def connections(self) -> int:
-        """The number of connections on which messages wait."""
+        """The number of connections with unread messages."""
         return len(self._connections)
 
     def add(self, arrival: Arrival) -> None:
@@ -60,7 +60,6 @@ class UnreadMessages:
         return taken
 
     def take_messages(self, limit: int) -> list[Arrival]:
-        """Take messages round-robin from the connections."""
         taken: list[Arrival] = []
         while self._connections and len(taken) < limit:
             curve = next(iter(self._connections))

@@ -36,8 +36,7 @@ from smeg.replacing import replace
 from smeg.rules.services import ICMP
 
 RECONNECT_DELAY = 2.0
-"""Seconds until a client has noticed that a connection was lost, and has made another (see
-`docs/internals/paths.md`)."""
+"""Seconds that a client needs to detect a lost connection and to reconnect (`docs/internals/paths.md`)."""
 
 
 @dataclass(slots=True)
@@ -153,7 +152,7 @@ class SimulatedHost(Host):
         return RulesActor(self._runtime, self.key, lambda name: self._tables.setdefault(name, DryRunRulesTable(name)))
 
     def allows_ping(self, source: IPv6Address, target: IPv6Address) -> bool:
-        """Whether the rules let a ping reach this host at one of its addresses."""
+        """Whether the access rules allow a ping to reach this host at one of its addresses."""
         meshes = (mesh for mesh, view in self.mesh_views.items() if view.address(self.key) == target)
         tables = (self._tables.get(self._interface_names.get(mesh, "")) for mesh in meshes)
         return all(table is None or table.allows(IPv6Network(source), ICMP) for table in tables)
@@ -195,7 +194,6 @@ class SimulatedHost(Host):
             self.start_daemon()
 
     def stop_daemon(self) -> None:
-        """Stop the daemon gracefully, like SIGINT."""
         if self.console is not None and not self._stopping:
             self._stopping = True
             self.shut_down()
@@ -219,8 +217,7 @@ class SimulatedHost(Host):
         self.mesh_views.clear()
 
     def clone_from(self, other: SimulatedHost) -> None:
-        """Clone another host's disk and configuration, but keep the address. Raises `LocalError` if the daemon is
-        up."""
+        """Copy another host's disk and configuration, but not its address. Raises `LocalError` if the daemon is up."""
         if self.console is not None and not (self._stopping and self.ended):
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
         self.kill_daemon()
@@ -244,15 +241,13 @@ class SimulatedHost(Host):
             actor.address.tell(Moved(self.addresses))
 
     def dial(self, other: SimulatedHost) -> None:
-        """Note that this client sends to another host. If that opens a new connection, the daemon is notified, so that
-        it refreshes its tunnels."""
+        """Note a message from this client. If it opens a connection, tell the daemon to refresh its tunnels."""
         if not self.station.is_connected(other.station) and other not in self._dialled:
             self._dialled.add(other)
             self.world.runtime.call(self.world.runtime.time + RECONNECT_DELAY, self._check_connection, other)
 
     def packet_passed(self, *addresses: IPv6Address) -> None:
-        """Record the addresses of a tunnelled packet. The first one since the daemon last read them wakes the WireGuard
-        device actor."""
+        """Record a tunnelled packet's addresses. The first unread entry wakes the WireGuard device actor."""
         assert self.internet is not None
         recent = self.internet.sites[self.name].recent_addresses
         if not recent:

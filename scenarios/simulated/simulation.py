@@ -161,8 +161,7 @@ class Host:
         self._node.tell(m.Shutdown())
 
     def ask(self, command: str, within: float = 30.0, **arguments: Any) -> Mapping[str, Any]:
-        """Send a command, and run the world until it is answered. Raises `LocalError` if the daemon answers with an
-        error."""
+        """Send a command, and run the simulation until the reply arrives. Raises `LocalError` for an error reply."""
         self._last_request_id += 1
         request_id = self._last_request_id
         assert self.console is not None, "the daemon has not started"
@@ -175,7 +174,7 @@ class Host:
         return reply.result or {}
 
     def members(self, mesh: str) -> dict[str, str]:
-        """Name → state, as in `members`."""
+        """The state of each member, by name."""
         return {row["name"]: row["state"] for row in self.dashboard.members(mesh)["members"]}
 
 

@@ -1,5 +1,4 @@
-"""Implements `Testbed` with the simulator: real actors in virtual time, on up to thousands of hosts. The same seed
-gives the same run."""
+"""Implements `Testbed` with the deterministic simulator: real actors in virtual time, on up to thousands of hosts."""
 
 from __future__ import annotations
 
@@ -92,9 +91,8 @@ class SimulatedTestbed:
         wireguard = WireGuard(runtime, internet, lambda name: runtime.time + self.hosts[name].runtime.wall_error)
         for host in self.hosts.values():
             host.attach(wireguard)
-        network.separate(
-            (one, other) for one, other in combinations(sites, 2) if not sites[one].has_common_family(sites[other])
-        )
+        pairs = combinations(sites.values(), 2)
+        network.separate((one.name, other.name) for one, other in pairs if not one.has_common_family(other))
         return wireguard
 
     def _interface(self, host: str) -> SimulatedInterface:
@@ -147,10 +145,8 @@ class SimulatedTestbed:
         }
         clients = [host for host, group in groups.items() if group.role == "client"]
         certified = {host: ceil(group.certified + self._warm_up) for host, group in groups.items() if group.certified}
-        extra_fields = {host: UNKNOWN_FIELDS for host, group in groups.items() if group.speaks == "later"}
-        self.ids[mesh] = populate(
-            self.world, list(groups), clients, mesh, self._script.has_exits, certified, extra_fields
-        )
+        extra = {host: UNKNOWN_FIELDS for host, group in groups.items() if group.speaks == "later"}
+        self.ids[mesh] = populate(self.world, list(groups), clients, mesh, self._script.has_exits, certified, extra)
         self._mesh_names[self.ids[mesh]] = mesh
 
     def _is_idle(self) -> bool:
@@ -165,8 +161,7 @@ class SimulatedTestbed:
         return True
 
     def _without_common_family(self, host: SimulatedHost) -> frozenset[NodeKey]:
-        """The hosts that have no address family in common with this one. A client thinks that their daemons are
-        down."""
+        """The hosts that share no address family with this one. A client considers their daemons down."""
         apart = self.world.network.apart
         return frozenset(self.hosts[other].key for one, other in apart if one == host.name)
 
@@ -264,8 +259,7 @@ class SimulatedTestbed:
         return DaemonView((store.replica.digest.of(), reports.list_tag), self._host_names(reports.silent), leader)
 
     def _host_names(self, keys: frozenset[NodeKey]) -> frozenset[str]:
-        """The host names for these keys. The last result is cached, because most hosts consider the same members
-        dead."""
+        """The host names for these keys. The last result is cached, because most hosts ask for the same set."""
         if self._names_cache[0] != keys:
             self._names_cache = keys, frozenset(self._names[key] for key in keys)
         return self._names_cache[1]

@@ -17,7 +17,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.model.tunnels.interface import Operation, RemovePeer, SetPeer, WgPeer
 
 REKEY_TIMEOUT = 5.0
-"""In seconds, with WireGuard's name."""
+"""In seconds, as in the WireGuard paper."""
 
 
 class SimulatedInterface(DryRunBackend):
@@ -56,8 +56,7 @@ class Tunnels:
         self.senders = {(to, key): sender for (to, key), sender in self.senders.items() if host not in (to, sender)}
 
     def moved(self, host: str) -> None:
-        """Handle a new address or NAT mapping. The old one is unreachable, and other NATs drop packets from the new
-        one."""
+        """Handle a new address or NAT mapping. The old one is unreachable, and other NATs drop the new one."""
         self.forget(host)
 
 

@@ -58,8 +58,7 @@ class InternetUnderlay(LiteralUnderlay):
         self._answers: list[tuple[Endpoint, bytes]] = []
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
-        """The endpoints in the order of the resolver: first those on the host's own link, then those to which it has a
-        route."""
+        """Sort endpoints like the real resolver: first those on the host's LAN, then those with a route."""
         site = self._site
         lan_hosts = site.nat.inside if site.nat is not None else {}
         remote = [each for each in endpoints if each.host not in site.addresses]

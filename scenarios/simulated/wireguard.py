@@ -34,7 +34,7 @@ from smeg.replacing import replace
 REKEY_AFTER = 120.0
 REKEY_ATTEMPT = 90.0
 KEEPALIVE_TIMEOUT = 10.0
-"""In seconds, with WireGuard's names."""
+"""In seconds, as in the WireGuard paper."""
 INITIATION, RESPONSE, KEEPALIVE_BYTES, PING_BYTES = 148, 92, 32, 128
 """Packet sizes in bytes."""
 
@@ -89,8 +89,7 @@ class WireGuard:
         return None
 
     def send_probe(self, host: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
-        """Send a handshake initiation that the daemon has built as a probe. Returns the response with its source, if
-        any."""
+        """Send a handshake initiation that the daemon has built. Returns the response with its source, if any."""
         if any(device._try_probe(port, initiation, to) for device in self.devices[host].values()):
             return [(to, (table.RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE, b"\0"))]
         return []

@@ -201,7 +201,7 @@ def test_links_are_cut_slowed_and_lossy_as_they_are_set(able: KernelFeatures) ->
 def test_missing_abilities_of_the_machine_are_reported_and_nothing_is_started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("scenarios.run.find_out", lambda: NOTHING)
+    monkeypatch.setattr("scenarios.run.probe_kernel", lambda: NOTHING)
     monkeypatch.setattr(RealTestbed, "set_up", lambda self, observer: pytest.fail("it was started"))
     done = CliRunner().invoke(main, ["run", "bad-weather", "--world", "real"])
     assert done.exit_code == UNSUPPORTED
