@@ -162,24 +162,14 @@ class HostActor(Actor):
     def _awaits_meshes(self, schedule: Schedule) -> bool:
         """Whether to delay reconciling after a restart. Without all meshes, it would remove routes that are in use."""
         inherited = self._leftover_interfaces & mesh_interfaces() if self._leftover_interfaces else ()
-        if (
-            self._commands.waiting
-            or self._meshes.has_kill_switch != self._has_kill_switch
-            or self._meshes.has_inputs_for(inherited)
-        ):
+        is_urgent = self._commands.waiting or self._meshes.has_kill_switch != self._has_kill_switch
+        if is_urgent or self._meshes.has_inputs_for(inherited):
             return False
         return not schedule.is_due(self._startup_ends)
 
     def _current_inputs(self) -> object:
-        meshes = self._meshes
-        return (
-            meshes.settings,
-            meshes.on_host(),
-            meshes.has_kill_switch,
-            meshes.gossip_ports,
-            meshes.dns,
-            self._has_rules(),
-        )
+        meshes, has_rules = self._meshes, self._has_rules()
+        return meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns, has_rules
 
     def _has_rules(self) -> bool:
         return any(each.filter is not None and each.filter.has_owned_copy for each in self._filters.values())

@@ -17,11 +17,8 @@ def peer_ports(gossip: int, wireguard: Iterable[int], codes: Iterable[int] = ())
     `codes` are the TCP ports on which short invitation codes are redeemed. Each has the number of its mesh's WireGuard
     port.
     """
-    ports = [
-        ("tcp", gossip),
-        *(("tcp", each) for each in sorted(codes)),
-        *(("udp", each) for each in sorted(wireguard)),
-    ]
+    tcp, udp = (gossip, *sorted(codes)), sorted(wireguard)
+    ports = [*(("tcp", each) for each in tcp), *(("udp", each) for each in udp)]
     return [port for port in dict.fromkeys(ports) if port[1]]
 
 

@@ -151,9 +151,8 @@ class ExitDnsActor(Actor):
         for bound in self._bound.values():
             bound.listener.act(schedule)
         is_degraded = self._is_exit and self._upstream_health.is_down
-        out: list[Message] = [
-            m.ExitDegraded(self.kind.value, "its DNS servers resolve no names" if is_degraded else "")
-        ]
+        reason = "its DNS servers resolve no names" if is_degraded else ""
+        out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
             out.append(self._listen())

@@ -161,16 +161,13 @@ class ActorFactory:
         config = self.config
         mesh_config = config.for_mesh(stored.id, stored.name)
         discovers_address = config.ip_discovery == "peers" and not config.public_endpoint
-        found = tuple(
-            PublicEndpoint(each)
-            for each in (*(self.observed_addresses if discovers_address else ()), *self._gossip.addresses)
-        )
-        public = config.public_endpoint or found
+        observed = self.observed_addresses if discovers_address else ()
+        public = config.public_endpoint or tuple(map(PublicEndpoint, (*observed, *self._gossip.addresses)))
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         configured = [each.host for each in config.public_endpoint]
         lan = lan_addresses(configured, self._gossip.addresses, config.gossip_address)
         # The endpoints may still change: no member has observed this host's address yet, or a port mapping may come.
-        provisional = (discovers_address and not self.observed_addresses) or config.port_mapping
+        provisional = (discovers_address and not observed) or config.port_mapping
         role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
         return MeshSettings(
             config.name,

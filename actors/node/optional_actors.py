@@ -56,12 +56,8 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         registers = config.dns_resolved and config.has_interfaces
         checks = config.has_interfaces
         dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream, checks)
-        short_names_path = config.state_dir / (
-            short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE
-        )
-        actors[ActorKind.DNS] = OptionalActor(
-            lambda _: DnsActor(runtime, short_names_path, *dns), (*dns, short_names_path)
-        )
+        path = config.state_dir / (short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE)
+        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, path, *dns), (*dns, path))
     if config.metrics_listen:
         from actors.metrics import MetricsActor
 

@@ -91,11 +91,8 @@ class ThreadInbox:
             return
         with self._lock:
             self._inbox.put(message)
-        if (
-            self._actor.kind is ActorKind.GOSSIP
-            and _this_thread.runs_gossip_inline
-            and _this_thread.deferred_gossip in (None, self)
-        ):
+        may_defer = self._actor.kind is ActorKind.GOSSIP and _this_thread.runs_gossip_inline
+        if may_defer and _this_thread.deferred_gossip in (None, self):
             _this_thread.deferred_gossip = self
         else:
             self.wake_by(0.0)

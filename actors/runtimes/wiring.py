@@ -97,13 +97,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.DocumentsLost: (ActorKind.MEMBERSHIP,),
     m.HistoryKnown: (ActorKind.MESH,),
     m.InterfaceConfigured: (ActorKind.WIREGUARD_DEVICE,),
-    m.RoutesChanged: (
-        ActorKind.WIREGUARD_DEVICE,
-        ActorKind.MESH,
-        ActorKind.CONTROL,
-        ActorKind.HOST,
-        *_ZONE_LISTENERS,
-    ),
+    m.RoutesChanged: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.CONTROL, ActorKind.HOST, *_ZONE_LISTENERS),
     m.ForwardingNeeded: (ActorKind.HOST,),
     m.FilterWanted: (ActorKind.HOST,),
     m.FilterLoaded: (ActorKind.RULES,),
@@ -305,10 +299,7 @@ STATES = frozenset(
 """State messages, which describe something completely. An actor may emit one as often as it likes: it is sent only if
 it has changed, and is replayed to a restarted receiver. No inbox drops one (`inbox.py`)."""
 ALWAYS_SENT_STATES = frozenset(
-    {
-        *(m.MembersChanged, m.FactsChanged, m.InterfaceApplied),
-        *(m.InterfaceReady, m.PathsChanged, m.CatchUp),
-    }
+    {m.MembersChanged, m.FactsChanged, m.InterfaceApplied, m.InterfaceReady, m.PathsChanged, m.CatchUp}
 )
 """States that are sent even if unchanged. The first three grow with the mesh, so comparing them would cost too much.
 For the others, a repetition has a meaning: the interface was reopened, or another reply is needed."""

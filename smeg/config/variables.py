@@ -71,9 +71,8 @@ def _parse_variable(key: Key | None, text: str) -> tuple[ParsedFile, list[str]]:
 def given_variables(environ: Mapping[str, str]) -> list[str]:
     """The names of the configuration variables that are set and not empty."""
     values = {name: environ.get(name, "").strip() for name in (*_KEYS_BY_VARIABLE, _MESHES_VARIABLE)}
-    return [
-        name for name, text in values.items() if text and not (name.endswith("_PORT") and _SERVICE_LINK.match(text))
-    ]
+    service_links = {name for name, text in values.items() if name.endswith("_PORT") and _SERVICE_LINK.match(text)}
+    return [name for name, text in values.items() if text and name not in service_links]
 
 
 def misspelt_variable_warnings(environ: Mapping[str, str]) -> list[str]:

@@ -73,10 +73,8 @@ def _quoting_mistake(before: str, value: str) -> Diagnosis | None:
     if value[:1] in ('"', "'"):
         return f"{value[:60]} has no closing quote", "the same quote at the end"
     if re.match(_RESERVED_IN_LIST, value):
-        return (
-            f"{value[:60]} contains a character with a special meaning in YAML",
-            "quotes around each value in the list",
-        )
+        mistake = f"{value[:60]} contains a character with a special meaning in YAML"
+        return mistake, "quotes around each value in the list"
     reason = next((why for why, applies in _NEEDS_QUOTES if applies(value)), "")
     quoted = "'" + value.replace("'", "''") + "'"
     return (f"{value[:60]} {reason}", f"quotes around it: {before}{quoted}") if reason else None

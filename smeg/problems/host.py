@@ -6,7 +6,7 @@ from __future__ import annotations
 from smeg.ports import in_words, inviter_ports
 from smeg.problems import exits, tunnels
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
-from smeg.problems.nftables import NFT_REMEDIES
+from smeg.problems.nftables import nft_problem_kind
 
 MISROUTED = ProblemKind(
     "misrouted",
@@ -81,48 +81,36 @@ HOST_NOT_SET_UP = ProblemKind(
     explains=(MISROUTED,),
     pending="see `smeg-cli status`",
 )
-KILL_SWITCH_INACTIVE = ProblemKind(
+KILL_SWITCH_INACTIVE = nft_problem_kind(
     "exit-open",
     Severity.PROBLEM,
     "The kill switch is not in force: internet traffic can bypass the exit node, now or at the next boot.",
-    explains=(),
-    **NFT_REMEDIES,
 )
-KILL_SWITCH_NOT_REMOVED = ProblemKind(
+KILL_SWITCH_NOT_REMOVED = nft_problem_kind(
     "exit-stays",
     Severity.PROBLEM,
     "The kill switch could not be removed.",
     root="run this as root",
-    explains=(),
-    **NFT_REMEDIES,
 )
-NAT_NOT_LOADED = ProblemKind(
+NAT_NOT_LOADED = nft_problem_kind(
     "exit-untranslated",
     Severity.PROBLEM,
     "The NAT table could not be loaded. Subnet routers, exit nodes and the IPv4 traffic of devices need it.",
-    explains=(),
-    **NFT_REMEDIES,
 )
-ACL_FAILED_OPEN = ProblemKind(
+ACL_FAILED_OPEN = nft_problem_kind(
     "rules-open",
     Severity.PROBLEM,
     "The access rules could not be loaded, and the host may allow every member.",
-    explains=(),
-    **NFT_REMEDIES,
 )
-ACL_FAILED_CLOSED = ProblemKind(
+ACL_FAILED_CLOSED = nft_problem_kind(
     "rules-closed",
     Severity.PROBLEM,
     "The access rules could not be loaded, and the host blocks all members.",
-    explains=(),
-    **NFT_REMEDIES,
 )
-ACL_OUTDATED = ProblemKind(
+ACL_OUTDATED = nft_problem_kind(
     "rules-outdated",
     Severity.PROBLEM,
     "The access rules could not be loaded, and earlier rules are in force.",
-    explains=(),
-    **NFT_REMEDIES,
 )
 NO_FORWARDING = ProblemKind(
     "no-forwarding",
@@ -167,12 +155,10 @@ INBOUND_DROPPED = ProblemKind(
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
 )
-MESH_ADDRESSES_EXPOSED = ProblemKind(
+MESH_ADDRESSES_EXPOSED = nft_problem_kind(
     "mesh-addresses-open",
     Severity.NOTE,
     "The nftables table that shields the host's mesh addresses from the LAN is missing.",
-    explains=(),
-    **NFT_REMEDIES,
 )
 TABLES_NOT_OWNED = ProblemKind(
     "tables-not-held",
@@ -180,12 +166,10 @@ TABLES_NOT_OWNED = ProblemKind(
     "A reload of the host's firewall would remove the nftables tables of smegmesh for a moment.",
     "tables that survive a reload need Linux 5.12 and libnftables",
 )
-SLOW_RELAY = ProblemKind(
+SLOW_RELAY = nft_problem_kind(
     "slow-relay",
     Severity.NOTE,
     "The daemon relays packets in userspace, which is slower, because the kernel could not be set up to do it.",
-    explains=(),
-    **NFT_REMEDIES,
 )
 NO_PORT_MAPPING = ProblemKind(
     "no-port-mapping",

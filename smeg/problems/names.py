@@ -4,7 +4,7 @@ Keyword arguments are alternative hints, which the reporting code selects by nam
 from __future__ import annotations
 
 from smeg.problems.kind import ProblemKind, Severity
-from smeg.problems.nftables import NFT_REMEDIES
+from smeg.problems.nftables import nft_problem_kind
 
 DNS_UNUSABLE = ProblemKind(
     "dns-unusable",
@@ -12,22 +12,18 @@ DNS_UNUSABLE = ProblemKind(
     "The daemon's DNS server cannot open its port.",
     "choose another dnsPort or dnsAddress; ports below 1024 need the capability NET_BIND_SERVICE",
 )
-DEVICE_DNS_UNUSABLE = ProblemKind(
+DEVICE_DNS_UNUSABLE = nft_problem_kind(
     "device-dns-unusable",
     Severity.PROBLEM,
     "The node cannot answer the DNS queries of its devices.",
     port="`ss -lntup 'sport = {port}'` shows which process has that port",
     server="start that server and let it answer this host, or change `deviceDns` and run `smeg-cli reload`",
-    explains=(),
-    **NFT_REMEDIES,
 )
-CONTAINER_DNS_UNUSABLE = ProblemKind(
+CONTAINER_DNS_UNUSABLE = nft_problem_kind(
     "container-dns-unusable",
     Severity.PROBLEM,
     "The node cannot answer the DNS queries of the host's containers.",
     port="`ss -lntup 'sport = {port}'` shows which process has that port",
-    explains=(),
-    **NFT_REMEDIES,
 )
 CONTAINERS_NO_RESOLVER = ProblemKind(
     "containers-no-resolver",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.problems.kind import DEFAULT_REMEDY
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
 
 INSTALL_HINT = "install nftables (on Debian: `sudo apt install nftables`)"
 NFT_REMEDIES = {
@@ -25,6 +25,11 @@ _REMEDY_BY_OUTPUT = {
     "not supported": "nft_refuses",
     "No such file or directory": "nft_refuses",
 }
+
+
+def nft_problem_kind(code: str, severity: Severity, meaning: str, **remedies: str) -> ProblemKind:
+    """A kind of problem that has `NFT_REMEDIES` in addition to its own `remedies`."""
+    return ProblemKind(code, severity, meaning, explains=(), **remedies, **NFT_REMEDIES)
 
 
 def nft_remedy(error: str) -> str:

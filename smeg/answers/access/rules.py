@@ -150,6 +150,7 @@ class RulesReport:
             None if checked.mistakes else base_version_conflict(self._merged_state, read(text).rules.version)
         )
         own = None if checked.mistakes else self._view.own
+        locks_out = bool(connection and own and would_block(connection, own, enforced, signed, self._entities))
         return {
             "outdated": version_conflict,  # Why the edited version conflicts with the current rules.
             "mistakes": _mistake_rows(checked.mistakes),
@@ -161,9 +162,7 @@ class RulesReport:
                 for each in changes
             ],
             "unable": [row for row in self._enforcement_rows(signed) if row["state"] == "cannot"],  # To enforce.
-            "ends_connection": bool(
-                connection and own and would_block(connection, own, enforced, signed, self._entities)
-            ),
+            "ends_connection": locks_out,
         }
 
     def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:

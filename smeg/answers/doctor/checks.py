@@ -37,9 +37,8 @@ def findings(facts: Facts, config: Config) -> list[Finding]:
 
 def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.daemon is None:
-        error = facts.daemon_error or Problem(
-            "daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`"
-        )
+        not_running = Problem("daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`")
+        error = facts.daemon_error or not_running
         yield Finding("daemon", State.WRONG if facts.is_daemon_hung else State.WARNING, error.message, error.hint)
     elif facts.daemon.version != facts.version:
         message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"

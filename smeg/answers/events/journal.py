@@ -215,9 +215,7 @@ def _member_event(kind: str, member: Member, view: MeshView, text: str = "") -> 
 def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView) -> Iterator[Event]:
     """An event for each prefix whose next hops have changed."""
     old_routes, new_routes = _next_hops_by_prefix(old), _next_hops_by_prefix(new)
-    changed = [
-        prefix for prefix in sorted({*old_routes, *new_routes}) if old_routes.get(prefix) != new_routes.get(prefix)
-    ]
+    changed = sorted(each for each in {*old_routes, *new_routes} if old_routes.get(each) != new_routes.get(each))
     for prefix in changed[:MAX_PER_CHANGE]:
         via = new_routes.get(prefix, ())
         names = " and ".join(view.display_name(key) for key in via)

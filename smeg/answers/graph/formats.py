@@ -18,15 +18,7 @@ _COLOUR_BY_STATE: Mapping[str, str] = {
     "alive": _GREEN, "daemon-down": _ORANGE, "pruned": _RED, "quarantined": _GREY, "unknown": _GREY,
     "online": _GREEN,
 }  # fmt: skip
-_COLOUR_BY_KIND: Mapping[NodeKind, str] = {
-    NodeKind.MESH: _BLUE,
-    NodeKind.REMOTE_MESH: _SKY,
-    NodeKind.PEER: _GREY,
-    NodeKind.CLIENT: _GREY,
-    NodeKind.DEVICE: _GREY,
-    NodeKind.PREFIX: _GREY,
-    NodeKind.SERVICE: _GREY,
-}
+_COLOUR_BY_KIND: Mapping[NodeKind, str] = {NodeKind.MESH: _BLUE, NodeKind.REMOTE_MESH: _SKY}
 _DOT_SHAPES: Mapping[NodeKind, str] = {
     NodeKind.MESH: "doublecircle",
     NodeKind.REMOTE_MESH: "circle",
@@ -103,7 +95,7 @@ def _label_lines(node: Node) -> list[str]:
 
 
 def _colour(node: Node) -> str:
-    return _COLOUR_BY_STATE.get(node.state, _COLOUR_BY_KIND[node.kind])
+    return _COLOUR_BY_STATE.get(node.state, _COLOUR_BY_KIND.get(node.kind, _GREY))
 
 
 def _dot_style(node: Node) -> str:

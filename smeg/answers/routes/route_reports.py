@@ -45,10 +45,7 @@ class RouteReports(Struct, frozen=True):
                 for candidate in candidates
                 if only is None or candidate.mesh == only.id
             ]
-        advertisements = [
-            row for view in views if view.advertisements is not None for row in self._advertisement_rows(view)
-        ]
-        return {"routes": rows, "offers": advertisements}
+        return {"routes": rows, "offers": [row for view in views for row in self._advertisement_rows(view)]}
 
     def _own_mesh_row(self, view: MeshView) -> RouteRow:
         return {
@@ -89,10 +86,7 @@ class RouteReports(Struct, frozen=True):
         length = len(candidate.route.hops)
         equal = [other for other in candidates if len(other.route.hops) == shortest]
         if length > shortest:
-            return (
-                "longer",
-                f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}",
-            )
+            return "longer", f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}"
         if len(equal) == 1:
             among_several = f"the shortest of {len(candidates)} routes, across {_count_meshes(shortest)}"
             reason = among_several if len(candidates) > 1 else "the only route"
@@ -101,8 +95,8 @@ class RouteReports(Struct, frozen=True):
         return ("chosen" if is_used else "standby"), f"one of {len(equal)} equally short routes; {method} over them"
 
     def _advertisement_rows(self, view: MeshView) -> Iterable[OfferRow]:
-        assert view.advertisements is not None
-        for prefix, advertisement in sorted(view.advertisements.advertisements.items()):
+        advertised = view.advertisements.advertisements if view.advertisements is not None else {}
+        for prefix, advertisement in sorted(advertised.items()):
             meshes = [self.mesh_name(hop) for hop in reversed(advertisement.routes[0].hops) if hop.mesh]
             origin = f"behind {advertisement.routes[0].hops[0].name}" if not advertisement.overlay else ""
             yield {"mesh": view.name, "prefix": str(prefix), "path": meshes, "behind": origin}

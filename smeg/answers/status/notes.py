@@ -123,7 +123,8 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
         return
     for view in views:
         if any(route.prefix == DEFAULT for route in view.chosen_routes):
-            yield _ipv4_bypass_note(view)
+            message = f"only IPv6 goes through the exit node of {view.name}; IPv4 still leaves this host directly"
+            yield EXIT_IPV6_ONLY.problem(message)
     if policy.is_exit:
         yield _IPV6_EXIT_NOTE
 
@@ -142,11 +143,6 @@ def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Probl
     keys = f"the {kind} keys of {with_and(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
     message = f"{keys} only on this machine; if {'they are' if several else 'it is'} lost, nobody can {purpose}"
     return ADMIN_KEY_ONLY_HERE.problem(message)
-
-
-def _ipv4_bypass_note(view: MeshView) -> Problem:
-    message = f"only IPv6 goes through the exit node of {view.name}; IPv4 still leaves this host directly"
-    return EXIT_IPV6_ONLY.problem(message)
 
 
 def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:

@@ -85,9 +85,8 @@ def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:
         f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "
         f"the offline one provided {with_and(sorted(purposes))}"
     )
-    return MEMBERS_OFFLINE.problem(
-        message, "replaced", name=name, mesh=view.name, old=name if is_only_one else short_id
-    )
+    old_name = name if is_only_one else short_id
+    return MEMBERS_OFFLINE.problem(message, "replaced", name=name, mesh=view.name, old=old_name)
 
 
 def _is_public_peer(member: Member) -> bool:

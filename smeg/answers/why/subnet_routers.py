@@ -43,12 +43,8 @@ class SubnetRouter(Struct, frozen=True):
 
 def subnet_routers_for(views: Iterable[MeshView], address: Address) -> list[SubnetRouter]:
     """The routers whose real or mapped subnet contains the address, sorted by longest prefix, site and liveness."""
-    found = (
-        each
-        for view in views
-        for each in _subnet_routers(view, address.version)
-        if address in each.prefix_with(address)
-    )
+    routers = (each for view in views for each in _subnet_routers(view, address.version))
+    found = (each for each in routers if address in each.prefix_with(address))
     return sorted(found, key=lambda each: (-each.prefix_with(address).prefixlen, each.site, each.is_dead))
 
 
