@@ -13,7 +13,7 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
-from smeg.config.values import PublicEndpoint
+from smeg.config.values import HostPort
 from smeg.core import Message
 from smeg.edges.netlink.host_routes import read_route_coverage
 from smeg.edges.underlay.tcp_probe import TcpProbe
@@ -34,7 +34,7 @@ class ProberActor(Actor):
     def __init__(
         self,
         runtime: Runtime,
-        targets: tuple[PublicEndpoint, ...],
+        targets: tuple[HostPort, ...],
         networks: Iterable[IPv6Network] = (),
     ) -> None:
         super().__init__(runtime)

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from smeg.errors import LocalError
 from smeg.problems.daemon import CLOCK_DIFFERS
 
-EARLIEST = 1_704_067_200
+EARLIEST_PLAUSIBLE_TIME = 1_704_067_200
 """The beginning of 2024 as Unix time. smegmesh did not exist yet."""
 TOLERATED_SKEW = 60
 """Seconds of clock skew that are not reported."""
@@ -21,7 +21,7 @@ def utc_time(seconds: float) -> datetime:
 
 def check_clock(wall: int) -> None:
     """Raise `LocalError` (`clock-wrong`) if the clock is certainly behind, for example before NTP has set it."""
-    if wall < EARLIEST:
+    if wall < EARLIEST_PLAUSIBLE_TIME:
         shown = utc_time(max(0, wall)).date()
         message = f"the clock of this host shows {shown}, so other members would reject its signatures"
         hint = f"try again when the clock is right: NTP often sets it a minute after the start, and {NTP_ADVICE}"

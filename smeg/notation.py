@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
-SECONDS: Mapping[str, float] = {"w": 604800.0, "d": 86400.0, "h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
+SECONDS_PER_UNIT: Mapping[str, float] = {"w": 604800.0, "d": 86400.0, "h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
 """The seconds in each unit, the largest unit first."""
 _UNIT_SPELLINGS: Mapping[str, tuple[str, ...]] = {
     "w": ("weeks", "week", "w"),
@@ -29,7 +29,7 @@ DURATION_RULE = "a duration like 10s, 10m or 1h30m"
 _PARTS = re.compile(f"({_AMOUNT}) *([a-z]+)")
 _UNIT_OF = {name: unit for unit, names in _UNIT_SPELLINGS.items() for name in names}
 
-BYTES: Mapping[str, int] = {
+BYTES_PER_UNIT: Mapping[str, int] = {
     "b": 1,
     "k": 2**10, "kib": 2**10, "kb": 10**3,
     "m": 2**20, "mib": 2**20, "mb": 10**6,
@@ -72,7 +72,7 @@ def duration(text: str) -> float:
         return 0.0
     if re.fullmatch(DURATION_PATTERN, normalized) is None:
         raise ValueError(f"{short_repr(text)} {_duration_error(normalized)}")
-    return sum(float(amount) * SECONDS[_UNIT_OF[name]] for amount, name in _PARTS.findall(normalized))
+    return sum(float(amount) * SECONDS_PER_UNIT[_UNIT_OF[name]] for amount, name in _PARTS.findall(normalized))
 
 
 def seconds(text: str) -> float:
@@ -95,10 +95,10 @@ def _duration_error(normalized: str) -> str:
     units = re.findall(r"[^\W\d_]+", normalized)
     unknown = next((unit for unit in units if unit not in _UNIT_OF), None)
     if unknown is not None and normalized[:1].isdecimal():
-        return f"has the unit {short_repr(unknown)}; units are {_join_with_or(SECONDS)}"
+        return f"has the unit {short_repr(unknown)}; units are {_join_with_or(SECONDS_PER_UNIT)}"
     last = re.fullmatch(rf"(.*?([a-z]+)) *({_AMOUNT})", normalized)
     if last is not None and re.fullmatch(DURATION_PATTERN, last[1]) and _UNIT_OF[last[2]] != "ms":
-        units_below = list(SECONDS)[list(SECONDS).index(_UNIT_OF[last[2]]) + 1 :]
+        units_below = list(SECONDS_PER_UNIT)[list(SECONDS_PER_UNIT).index(_UNIT_OF[last[2]]) + 1 :]
         return f"ends without a unit (did you mean {normalized}{units_below[0]}?)"
     if len(_PARTS.findall(normalized)) == len(units) > 1:
         return "must have each unit once, from the largest to the smallest"
@@ -110,7 +110,7 @@ def duration_text(value: float) -> str:
     sign, left = ("-" if value < 0 else ""), round(abs(value) * 1_000_000)
     parts = []
     for unit in ("d", "h", "m"):
-        whole, left = divmod(left, int(SECONDS[unit]) * 1_000_000)
+        whole, left = divmod(left, int(SECONDS_PER_UNIT[unit]) * 1_000_000)
         parts += [f"{whole}{unit}"] if whole else []
     if left and left < 1_000_000 and not parts and left % 1000 == 0:
         return f"{sign}{left // 1000}ms"
@@ -125,7 +125,7 @@ def size(text: str, unit: int = 1) -> int:
     found = _SIZE.fullmatch(normalized) if re.fullmatch(SIZE_PATTERN, normalized) else None
     if found is None:
         raise ValueError(f"{short_repr(text)} is not a size{_ungrouped_suggestion(text)}")
-    each = BYTES[found[2].lower()] if found[2] else unit
+    each = BYTES_PER_UNIT[found[2].lower()] if found[2] else unit
     return round(float(found[1]) * each)
 
 

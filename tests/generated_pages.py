@@ -57,7 +57,7 @@ def _problems() -> str:
 
 def _keys() -> str:
     names = ", ".join(f"`{key.name}`" for key in configuration.KEYS if key.restart)
-    return f"{configuration.table()}\n{textwrap.fill(f'These keys need a restart: {names}.', 120)}\n"
+    return f"{configuration.markdown_table()}\n{textwrap.fill(f'These keys need a restart: {names}.', 120)}\n"
 
 
 def _section(title: str, columns: tuple[str, ...], rows: Iterable[Iterable[str]]) -> str:

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.clock_check import EARLIEST, check_clock, utc_time
+from smeg.clock_check import EARLIEST_PLAUSIBLE_TIME, check_clock, utc_time
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh
@@ -33,7 +33,7 @@ def refused(wall: int) -> list[str]:
     return codes
 
 
-@given(st.integers(0, EARLIEST - 1))
+@given(st.integers(0, EARLIEST_PLAUSIBLE_TIME - 1))
 def test_nothing_with_a_time_limit_is_made_before_the_clock_is_set(wall: int) -> None:
     assert refused(wall) == ["clock-wrong"] * 3
 
@@ -41,7 +41,7 @@ def test_nothing_with_a_time_limit_is_made_before_the_clock_is_set(wall: int) ->
 def test_the_refusal_names_the_date_and_a_clock_that_may_be_right_is_believed() -> None:
     with pytest.raises(LocalError, match="1970-01-01"):
         check_clock(60)
-    check_clock(EARLIEST)
+    check_clock(EARLIEST_PLAUSIBLE_TIME)
     check_clock(WALL)
 
 

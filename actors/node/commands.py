@@ -26,7 +26,7 @@ from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, JoinMeshReques
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequest
 from smeg.commands.rules import RULES_APPLY, ApplyRulesRequest
 from smeg.commands.values import InMesh, NoArguments
-from smeg.config.accepted_domains import checked_domain, mesh_zones
+from smeg.config.accepted_domains import mesh_zones, parse_domain
 from smeg.core import Message
 from smeg.documents.tokens import read_token
 from smeg.edges.device_host import read_peer_host
@@ -155,12 +155,12 @@ HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOV
 @handles(names.ACCEPT_DOMAIN)
 def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
-    return context.reloading.accept(context.request.request_id, checked_domain(arguments["domain"]), mesh, context.now)
+    return context.reloading.accept(context.request.request_id, parse_domain(arguments["domain"]), mesh, context.now)
 
 
 @handles(names.DECLINE_DOMAIN)
 def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
-    return context.reloading.decline(context.request.request_id, checked_domain(arguments["domain"]), context.now)
+    return context.reloading.decline(context.request.request_id, parse_domain(arguments["domain"]), context.now)
 
 
 @handles(RELOAD)

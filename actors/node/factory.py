@@ -17,7 +17,7 @@ from actors.store import StoreActor
 from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
 from smeg import messages as m
 from smeg.config.configuration import Config
-from smeg.config.values import PublicEndpoint
+from smeg.config.values import HostPort
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, node_key, x25519_public
 from smeg.documents.tokens import Token
@@ -162,7 +162,7 @@ class ActorFactory:
         mesh_config = config.for_mesh(stored.id, stored.name)
         discovers_address = config.ip_discovery == "peers" and not config.public_endpoint
         observed = self.observed_addresses if discovers_address else ()
-        public = config.public_endpoint or tuple(map(PublicEndpoint, (*observed, *self._gossip.addresses)))
+        public = config.public_endpoint or tuple(map(HostPort, (*observed, *self._gossip.addresses)))
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         configured = [each.host for each in config.public_endpoint]
         lan = lan_addresses(configured, self._gossip.addresses, config.gossip_address)

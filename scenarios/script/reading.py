@@ -31,7 +31,7 @@ from scenarios.script.model import (
 )
 from scenarios.script.tables import DURATION, EVENT_KEYS, EVENTUALLY_KEYS, SIZE, TEXT, TOP_LEVEL_KEYS, FieldSpec, specs
 from scenarios.script.values import LABEL, Seconds, Sides, ValueType, nearest_name
-from smeg.config.yaml_nodes import line_of, shape, shown_key
+from smeg.config.yaml_nodes import describe_node, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
 from smeg.errors import LocalError
 from smeg.replacing import replace
@@ -244,7 +244,7 @@ class ScriptReader(YamlReader):
 
     def _items(self, node: Node, location: str, limit: int) -> Iterator[Node]:
         if not isinstance(node, SequenceNode):
-            self.add_mistake(line_of(node), location, f"is {shape(node)}", "a list: one `- …` a line")
+            self.add_mistake(line_of(node), location, f"is {describe_node(node)}", "a list: one `- …` a line")
             return
         if len(node.value) > limit:
             self.add_mistake(line_of(node), location, f"has {len(node.value)} entries", f"at most {limit}")
@@ -297,7 +297,7 @@ class ScriptReader(YamlReader):
                     arguments.update((spec.field, value) for value in parsed)
         elif not (isinstance(node, ScalarNode) and node.value in ("", "~", "null")):
             if not table:
-                self.add_mistake(line_of(node), location, f"has {shape(node)} after it", "nothing")
+                self.add_mistake(line_of(node), location, f"has {describe_node(node)} after it", "nothing")
             arguments.update((spec.field, value) for spec in table[:1] for value in self._field(spec, node, location))
         missing = [spec for spec in table if spec.required and spec.field not in arguments]
         if missing and len(self.mistakes) == errors_before:

@@ -19,7 +19,7 @@ Outcome = tuple[Config, bool]
 """The new configuration, and whether its domains have to be saved."""
 
 
-def checked_domain(text: str) -> str:
+def parse_domain(text: str) -> str:
     """Validate and normalise a domain. Raises `LocalError`."""
     try:
         return external_domain(text)
@@ -49,7 +49,7 @@ def after_accepting(config: Config, meshes: Mapping[str, str], domain: str, mesh
     """The result of accepting `domain` for `mesh`. Raises `LocalError` if it is reserved or configured otherwise."""
     if domain == config.dns_zone or closest(domain, mesh_zones(config, meshes)):
         raise LocalError("bad-argument", f"{domain} is reserved for the zones of meshes", "use another domain")
-    if configured_mesh := config.domains_by_key(meshes).get(domain):
+    if configured_mesh := config.configured_domains(meshes).get(domain):
         if configured_mesh != mesh:
             raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")
         return config, False
@@ -60,7 +60,7 @@ def after_accepting(config: Config, meshes: Mapping[str, str], domain: str, mesh
 
 def after_declining(config: Config, meshes: Mapping[str, str], domain: str, read_saved: Reader) -> Outcome:
     """The result of declining `domain`. Raises `LocalError` if the configuration or a parent domain accepts it."""
-    configured = config.domains_by_key(meshes)
+    configured = config.configured_domains(meshes)
     if domain in configured:
         raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")
     saved = read_saved()

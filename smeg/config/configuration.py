@@ -18,7 +18,7 @@ from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, FileConfig
 from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.reading import read
-from smeg.config.values import PublicEndpoint
+from smeg.config.values import HostPort
 from smeg.default_paths import control_socket, default_folders
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
@@ -95,7 +95,7 @@ class Config(FileConfig):
             shared = shared.shared(each.request(self.name))
         return shared
 
-    def domains_by_key(self, meshes: Mapping[str, str]) -> dict[str, str]:
+    def configured_domains(self, meshes: Mapping[str, str]) -> dict[str, str]:
         """The domains of the key `acceptNames`, each with the id of its mesh. `meshes` maps mesh ids to names. A domain
         that applies to several meshes is dropped, so that a mesh that is joined later cannot take it over."""
         claimants: dict[str, set[str]] = {}
@@ -106,7 +106,9 @@ class Config(FileConfig):
 
     def domains_in_force(self, meshes: Mapping[str, str]) -> dict[str, str]:
         """All accepted domains, each with the id of its mesh. `acceptNames` takes precedence over `name accept`."""
-        return {domain: mesh for domain, mesh in self.accepted.items() if mesh in meshes} | self.domains_by_key(meshes)
+        return {domain: mesh for domain, mesh in self.accepted.items() if mesh in meshes} | self.configured_domains(
+            meshes
+        )
 
     def for_mesh(self, mesh: str, name: str) -> Config:
         """The configuration with the overrides for the mesh that has this id and name."""
@@ -189,12 +191,12 @@ def default_text(key: Key) -> str:
             return '"*"' if value == "*" else str(value)
 
 
-def table() -> str:
+def markdown_table() -> str:
     """All keys as a Markdown table. A long description of a type is given only for the first key of that type."""
     lines = ["| Key | Value | Default | Meaning |", "|---|---|---|---|"]
     first_of_type: dict[str, str] = {}
     for key in KEYS:
-        name = f"`{key.name}`{' *' if key.each_mesh else ''}"
+        name = f"`{key.name}`{' *' if key.per_mesh else ''}"
         first = first_of_type.setdefault(key.type.expected, key.name)
         is_repeated = first != key.name and len(key.type.expected) > _SHORT_TYPE_CHARACTERS
         value = f"as for `{first}`" if is_repeated else key.type.expected

@@ -18,7 +18,7 @@ class ValueType(Struct, frozen=True):
     unit: str = ""
     check_mapping: Callable[[command_keys.Options], object] | None = None
     """The validator for a value written as a mapping. None if mappings are not accepted."""
-    check_together: Callable[[list[Any]], None] = lambda values: None
+    check_list: Callable[[list[Any]], None] = lambda values: None
     """Validates a list as a whole, after each item has been validated."""
 
 
@@ -29,7 +29,7 @@ class Key(Struct, frozen=True):
     """The default in words, if it cannot be derived from the default of the field."""
     max_values: int = 0
     """The maximum length of a list; a single value is accepted too. 0 means that lists are not accepted."""
-    each_mesh: bool = False
+    per_mesh: bool = False
     """Whether the key can be overridden for a single mesh, under `meshes`."""
     restart: bool = False
     """Whether a new value takes effect only after a restart. Otherwise a reload applies it."""

@@ -22,7 +22,7 @@ from smeg.config.declaration import BOOLEAN, COMMANDS, ROUTE_FILTER, Key, ValueT
 from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.values import (
     MAX_SOCKET_PATH,
-    PublicEndpoint,
+    HostPort,
     accepted_domain,
     bind_address,
     dns_server,
@@ -56,7 +56,7 @@ from smeg.ports import DEFAULT_GOSSIP_PORT as DEFAULT_GOSSIP_PORT
 from smeg.ports import DEFAULT_WIREGUARD_PORT as DEFAULT_WIREGUARD_PORT
 from smeg.replacing import replace
 
-MAX_TEXT = 64 * 1024
+MAX_FILE_LENGTH = 64 * 1024
 """The maximum length of a configuration file, in characters."""
 WEB_PORTS = (80, 443)
 """A peer can use one of these as its gossip port, to serve members behind firewalls that allow only web traffic."""
@@ -64,8 +64,8 @@ MIN_MTU = 1280
 MAX_MTU = 9000
 MAX_PUBLIC_ENDPOINTS = 8
 MAX_ADVERTISED = 64
-MAX_RULES = 256
-MAX_TARGETS = 4
+MAX_FILTER_ENTRIES = 256
+MAX_PROBE_TARGETS = 4
 MAX_DNS_ADDRESSES = 4
 MAX_SHARDS = 256
 MAX_MESHES = 256
@@ -108,7 +108,7 @@ class FileConfig:
 
     # Gossip.
 
-    public_endpoint: Annotated[tuple[PublicEndpoint, ...], Key(
+    public_endpoint: Annotated[tuple[HostPort, ...], Key(
         ValueType("an IP address or DNS name, without or with a port ([address]:port for IPv6), or a list of them",
                   endpoint),
         f"The addresses or names at which other nodes can reach this node; at most {MAX_PUBLIC_ENDPOINTS}. The default "
@@ -152,7 +152,7 @@ class FileConfig:
     ipv4_address: Annotated[IPv4Address | None, Key(
         ValueType("an IPv4 address, or auto", member_ipv4),
         "This node's IPv4 address in the mesh. Only the last two octets count, from 0.1 to 127.255.",
-        default="auto", each_mesh=True)] = field(default=None, kw_only=True)
+        default="auto", per_mesh=True)] = field(default=None, kw_only=True)
     forwarding: Annotated[Literal["mesh", "host", "none"], Key(
         choice("mesh", "host", "none"),
         "Where a peer may turn on IPv6 forwarding: only on the interfaces of its meshes (needs Linux 6.17), on the "
@@ -200,7 +200,7 @@ class FileConfig:
 
     advertise_routes: Annotated[bool, Key(
         BOOLEAN, "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.",
-        each_mesh=True)] = False
+        per_mesh=True)] = False
     advertise: Annotated[tuple[IPv6Network, ...], Key(
         ValueType("an IPv6 prefix, or a list of them", prefix_to_advertise),
         f"The IPv6 networks behind this node that it advertises to its meshes; at most {MAX_ADVERTISED}. The node's "
@@ -215,16 +215,16 @@ class FileConfig:
         BOOLEAN,
         "Whether IPv6 internet traffic has to go through an exit node. IPv4 still leaves directly. For both, use "
         "exitUse.",
-        each_mesh=True)] = False
+        per_mesh=True)] = False
     import_routes: Annotated[tuple[PrefixRule, ...], Key(
         ROUTE_FILTER,
         "Which routes and shared subnets of other members this node uses. The first entry that contains a network "
-        f"decides. IPv4 and IPv6 are judged separately. At most {MAX_RULES} entries.",
-        max_values=MAX_RULES, each_mesh=True)] = ()
+        f"decides. IPv4 and IPv6 are judged separately. At most {MAX_FILTER_ENTRIES} entries.",
+        max_values=MAX_FILTER_ENTRIES, per_mesh=True)] = ()
     export_routes: Annotated[tuple[PrefixRule, ...], Key(
         ROUTE_FILTER,
         "Which routes and shared subnets this node advertises. The entries work as in importRoutes.",
-        max_values=MAX_RULES, each_mesh=True)] = ()
+        max_values=MAX_FILTER_ENTRIES, per_mesh=True)] = ()
     weight: Annotated[int, Key(
         number_in(1, MAX_WEIGHT),
         "This node's weight in load balancing among bridges or exit nodes for the same destination.")] = 1
@@ -233,11 +233,11 @@ class FileConfig:
         "The number of parts into which this node splits a prefix that several members advertise, to balance the load "
         "among them.",
     )] = 1
-    exit_probe: Annotated[tuple[PublicEndpoint, ...], Key(
+    exit_probe: Annotated[tuple[HostPort, ...], Key(
         ValueType("[IPv6 address]:port, or a list of them", probe_target),
-        f"Health check targets for this node's uplink; at most {MAX_TARGETS}. The node advertises the networks "
+        f"Health check targets for this node's uplink; at most {MAX_PROBE_TARGETS}. The node advertises the networks "
         "behind it only while one of the servers accepts TCP connections.",
-        max_values=MAX_TARGETS)] = ()
+        max_values=MAX_PROBE_TARGETS)] = ()
 
     # Subnet routers and exit nodes.
 
@@ -269,13 +269,13 @@ class FileConfig:
 
     alias: Annotated[str, Key(
         ValueType(f"a name: {LABEL_RULE}", command_keys.optional_label),
-        "A second name of this node, as with `smeg-cli put-alias`.", default="none", each_mesh=True,
+        "A second name of this node, as with `smeg-cli put-alias`.", default="none", per_mesh=True,
     )] = field(default="", kw_only=True)
     services: Annotated[tuple[Service, ...], Key(
         ValueType("NAME:PORT, NAME:PORT/udp, or a mapping of name, port, protocol and text; or a list of them",
                   command_keys.service, "", command_keys.service_with_options, command_keys.check_services),
         f"Services to announce, as with `smeg-cli set-service`; at most {MAX_SERVICES}.",
-        max_values=MAX_SERVICES, each_mesh=True)] = field(default=(), kw_only=True)
+        max_values=MAX_SERVICES, per_mesh=True)] = field(default=(), kw_only=True)
     dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(
         ValueType("a loopback or unique local IP address, or a list of them", private_address),
         f"The addresses at which this node answers DNS queries; at most {MAX_DNS_ADDRESSES}. Use ::1 for this host.",
@@ -290,12 +290,12 @@ class FileConfig:
         ValueType("a DNS name, such as internal", zone),
         "The DNS suffix of the members' names on this host. With internal, a name looks like NODE.MESH.internal.",
     )] = "smeg"
-    dns_upstream: Annotated[tuple[PublicEndpoint, ...], Key(
+    dns_upstream: Annotated[tuple[HostPort, ...], Key(
         ValueType("an IP address, with or without a port ([address]:port for IPv6), or a list of them", dns_server),
         f"The upstream DNS servers for the public names in accepted domains; at most {MAX_DNS_ADDRESSES}. A host with "
         "dnsmasq or unbound needs this key.",
         default="the servers of this host", max_values=MAX_DNS_ADDRESSES)] = field(default=(), kw_only=True)
-    device_dns: Annotated[tuple[PublicEndpoint, ...], Key(
+    device_dns: Annotated[tuple[HostPort, ...], Key(
         ValueType("an IP address, with or without a port ([address]:port for IPv6)", dns_server),
         "The DNS server, such as a Pi-hole, that this peer asks when its devices look up names outside the meshes.",
         default="the servers of this host", max_values=1)] = field(default=(), kw_only=True)
@@ -310,28 +310,28 @@ class FileConfig:
         ValueType("a domain, such as office.lan, or a list of them", accepted_domain),
         "The domains in which the admins of the mesh may add DNS records, as with `smeg-cli name accept`; at most "
         f"{MAX_DOMAINS}. If the node is in several meshes, set this key for a single mesh.",
-        max_values=MAX_DOMAINS, each_mesh=True)] = field(default=(), kw_only=True)
+        max_values=MAX_DOMAINS, per_mesh=True)] = field(default=(), kw_only=True)
 
     # Hooks.
 
     pre_up: Annotated[tuple[Command, ...], Key(
         COMMANDS, f"Commands to run before an interface is created; at most {MAX_COMMANDS}.",
-        max_values=MAX_COMMANDS, each_mesh=True)] = ()
+        max_values=MAX_COMMANDS, per_mesh=True)] = ()
     post_up: Annotated[tuple[Command, ...], Key(
-        COMMANDS, "Commands to run when the interface is up.", max_values=MAX_COMMANDS, each_mesh=True)] = ()
+        COMMANDS, "Commands to run when the interface is up.", max_values=MAX_COMMANDS, per_mesh=True)] = ()
     pre_down: Annotated[tuple[Command, ...], Key(
         COMMANDS, "Commands to run before the interface is removed, for at most 3 seconds.",
-        max_values=MAX_COMMANDS, each_mesh=True)] = ()
+        max_values=MAX_COMMANDS, per_mesh=True)] = ()
     post_down: Annotated[tuple[Command, ...], Key(
         COMMANDS,
         "Commands to run after the interface was removed, for at most 3 seconds.",
-        max_values=MAX_COMMANDS, each_mesh=True)] = ()
+        max_values=MAX_COMMANDS, per_mesh=True)] = ()
     hook_timeout: Annotated[float, Key(
         duration_in(0.1, 300), "The timeout for all commands of one hook together.")] = 10.0
 
     # Metrics and the log.
 
-    metrics_listen: Annotated[tuple[PublicEndpoint, ...], Key(
+    metrics_listen: Annotated[tuple[HostPort, ...], Key(
         ValueType("a port, or an IP address and a port ([address]:port for IPv6, *:port for every address)",
                   listening_endpoint),
         "Where to serve metrics for Prometheus, at /metrics. A port without an address is opened on 127.0.0.1. Port 0 "
@@ -347,5 +347,5 @@ KEYS: tuple[Key, ...] = tuple(replace(get_args(each.type)[1], field=each.name) f
 
 
 MESHES = "meshes"
-"""The key that contains settings for single meshes. Only the keys in `FOR_ONE_MESH` are allowed there."""
-FOR_ONE_MESH: tuple[Key, ...] = tuple(key for key in KEYS if key.each_mesh)
+"""The key that contains settings for single meshes. Only the keys in `PER_MESH_KEYS` are allowed there."""
+PER_MESH_KEYS: tuple[Key, ...] = tuple(key for key in KEYS if key.per_mesh)

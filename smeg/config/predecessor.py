@@ -14,14 +14,14 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED
-from smeg.config.keys import KEYS, MAX_TEXT, MESHES
+from smeg.config.keys import KEYS, MAX_FILE_LENGTH, MESHES
 from smeg.config.writing import value_text
 from smeg.config.yaml_diagnostics import normalise_whitespace
-from smeg.config.yaml_nodes import compose, line_of, scalar, shape, shown_key
+from smeg.config.yaml_nodes import compose, describe_node, line_of, scalar, shown_key
 from smeg.errors import LocalError
 from smeg.notation import short_repr
 
-BASE = "baseConfiguration"
+NESTING_KEY = "baseConfiguration"
 
 RENAMED: Mapping[str, str] = {
     "gRPCPort": "gossipPort",
@@ -77,7 +77,7 @@ def is_predecessor_file(text: str) -> bool:
         names = {name for _, name, _ in _entries(_parse_mapping(text))}
     except LocalError:
         return False
-    old = {*NO_LONGER_USED, *RENAMED, BASE} - {"timeout"}
+    old = {*NO_LONGER_USED, *RENAMED, NESTING_KEY} - {"timeout"}
     return bool(names & old) and not names & _SMEGMESH_ONLY_KEYS
 
 
@@ -133,12 +133,12 @@ def _is_one_of(node: Node, *words: str) -> bool:
 def _scalar_text(node: Node) -> str | None:
     """Raises `ValueError`."""
     if not isinstance(node, ScalarNode):
-        raise ValueError(f"is {shape(node)}")
+        raise ValueError(f"is {describe_node(node)}")
     return scalar(node)
 
 
 def _display_value(node: Node) -> str:
-    return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else shape(node)
+    return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else describe_node(node)
 
 
 def _parse_mapping(text: str) -> MappingNode | None:
@@ -147,7 +147,7 @@ def _parse_mapping(text: str) -> MappingNode | None:
     def report(line: int, what: str, expected: str) -> None:
         mistakes.append(f"line {line}: {what}" + (f"; expected {expected}" if expected else ""))
 
-    node = compose(normalise_whitespace(text), MAX_TEXT, report)
+    node = compose(normalise_whitespace(text), MAX_FILE_LENGTH, report)
     if mistakes or (node is not None and not isinstance(node, MappingNode)):
         problem = "; ".join(mistakes) or "the file is not a mapping"
         raise LocalError("bad-configuration", problem, "use YAML with one `key: value` per line")
@@ -160,8 +160,8 @@ def _entries(mapping: MappingNode | None, nested: bool = False) -> Iterator[tupl
         return
     for name_node, node in mapping.value:
         name = shown_key(name_node.value) if isinstance(name_node, ScalarNode) else "?"
-        if name == BASE and isinstance(node, MappingNode) and not nested:
-            yield line_of(name_node), BASE, ScalarNode("tag:yaml.org,2002:str", "")
+        if name == NESTING_KEY and isinstance(node, MappingNode) and not nested:
+            yield line_of(name_node), NESTING_KEY, ScalarNode("tag:yaml.org,2002:str", "")
             yield from _entries(node, nested=True)
         else:
             yield line_of(name_node), name, node

@@ -12,7 +12,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from smeg.config.command_keys import Options
 from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED, OTHER_VPN_KEYS
-from smeg.config.keys import FOR_ONE_MESH, KEYS, MAX_MESHES, MAX_TEXT, MESHES
+from smeg.config.keys import KEYS, MAX_FILE_LENGTH, MAX_MESHES, MESHES, PER_MESH_KEYS
 from smeg.config.values import label
 from smeg.config.yaml_nodes import is_empty, line_of, scalar, shown_key
 from smeg.config.yaml_reader import YamlReader, read_with_diagnostics
@@ -33,7 +33,7 @@ class _AllowedKeys:
 
 
 _TOP_LEVEL = _AllowedKeys(KEYS, MESHES, *NO_LONGER_USED)
-_PER_MESH = _AllowedKeys(FOR_ONE_MESH)
+_PER_MESH = _AllowedKeys(PER_MESH_KEYS)
 
 
 class ParsedFile(YamlReader):
@@ -50,7 +50,7 @@ class ParsedFile(YamlReader):
         self.lines_in_mesh: dict[str, dict[str, int]] = {}
         """The line of each key of each mesh."""
         self._suggestions_left = _MAX_SUGGESTIONS
-        root = self._root(MAX_TEXT, _EXPECTED_SYNTAX)
+        root = self._root(MAX_FILE_LENGTH, _EXPECTED_SYNTAX)
         if root is not None:
             self.lines = self._read_mapping(root, "", _TOP_LEVEL, self.values)
 
@@ -72,7 +72,7 @@ class ParsedFile(YamlReader):
     def _read_meshes(self, node: Node) -> None:
         if not isinstance(node, MappingNode):
             if not is_empty(node):
-                self._no_mapping(node, MESHES, _EXPECTED_MESHES)
+                self._report_non_mapping(node, MESHES, _EXPECTED_MESHES)
             return
         if len(node.value) > MAX_MESHES:
             self.add_mistake(line_of(node), MESHES, f"has {len(node.value)} meshes", f"at most {MAX_MESHES}")
@@ -93,8 +93,8 @@ class ParsedFile(YamlReader):
                 values = self.meshes.setdefault(name, {})
                 self.lines_in_mesh[name] = self._read_mapping(item, f"{path}.", _PER_MESH, values)
             elif not is_empty(item):
-                names = ", ".join(key.name for key in FOR_ONE_MESH)
-                self._no_mapping(item, path, f"a mapping of some of {names}")
+                names = ", ".join(key.name for key in PER_MESH_KEYS)
+                self._report_non_mapping(item, path, f"a mapping of some of {names}")
 
     def _read_key(self, key: Key, path: str, node: Node, values: dict[str, Any]) -> None:
         if not key.max_values:
@@ -110,7 +110,7 @@ class ParsedFile(YamlReader):
             self.add_mistake(line_of(node), path, mistake, f"at most {key.max_values} different ones")
         else:
             try:
-                key.type.check_together(found)
+                key.type.check_list(found)
             except ValueError as error:
                 self.add_mistake(line_of(node), path, str(error), key.type.expected)
         values[key.field] = tuple(found)

@@ -41,7 +41,7 @@ _ENDPOINT = re.compile(r"\[(?P<v6>[^\[\]]*)\](:(?P<port6>[0-9]{1,5}))?|(?P<host>
 
 
 @dataclass(frozen=True, slots=True)
-class PublicEndpoint:
+class HostPort:
     """An IP address (without brackets) or a DNS name, and a port. For `publicEndpoint`, None means `gossipPort`."""
 
     host: str
@@ -53,7 +53,7 @@ class PublicEndpoint:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-def public_endpoint(text: str) -> PublicEndpoint:
+def public_endpoint(text: str) -> HostPort:
     """Read an endpoint: `2001:db8::1`, `[2001:db8::1]:51800`, `192.0.2.1`, `host.example:51800`, …
 
     Raises `ValueError` that says what is wrong.
@@ -66,10 +66,10 @@ def public_endpoint(text: str) -> PublicEndpoint:
     return found
 
 
-def host_and_port(text: str) -> PublicEndpoint:
+def host_and_port(text: str) -> HostPort:
     """Like `public_endpoint`, but accepts any address. Raises `ValueError` that says what is wrong."""
     if text.count(":") > 1 and not text.startswith("["):
-        return PublicEndpoint(str(address(text)))
+        return HostPort(str(address(text)))
     found = _ENDPOINT.fullmatch(text)
     if found is None:
         scheme, slashes, after_scheme = text.partition("://")
@@ -81,7 +81,7 @@ def host_and_port(text: str) -> PublicEndpoint:
     if found["v6"] is not None:
         if ":" not in found["v6"]:
             raise ValueError(f"{short_repr(text)} has brackets, but no IPv6 address in them")
-        return PublicEndpoint(str(address(found["v6"])), int(port) if port else None)
+        return HostPort(str(address(found["v6"])), int(port) if port else None)
     host = found["host"]
     if _is_address(host):
         host = str(address(host))
@@ -90,7 +90,7 @@ def host_and_port(text: str) -> PublicEndpoint:
         host = host.lower().removesuffix(".")
         if len(host) > 253 or not all(_LABEL.fullmatch(part) for part in host.split(".")):
             raise ValueError(f"{short_repr(text)} is neither an address nor a host name")
-    return PublicEndpoint(host, int(port) if port else None)
+    return HostPort(host, int(port) if port else None)
 
 
 def _is_address(host: str) -> bool:
@@ -236,7 +236,7 @@ def member_ipv4(value: str | None) -> IPv4Address | None:
     return found
 
 
-def endpoint(value: str | None) -> PublicEndpoint:
+def endpoint(value: str | None) -> HostPort:
     return public_endpoint(normalised_text(value))
 
 
@@ -300,7 +300,7 @@ def read_prefix_rule(value: str | None) -> PrefixRule:
     return PrefixRule(granted_prefix(network + length), not text.startswith("!"))
 
 
-def probe_target(value: str | None) -> PublicEndpoint:
+def probe_target(value: str | None) -> HostPort:
     """The target of a TCP health check: an IPv6 address and a port."""
     found = _require_address_and_port(public_endpoint(normalised_text(value)), value)
     if ":" not in found.host:
@@ -308,21 +308,21 @@ def probe_target(value: str | None) -> PublicEndpoint:
     return found
 
 
-def listening_endpoint(value: str | None) -> PublicEndpoint:
+def listening_endpoint(value: str | None) -> HostPort:
     """An endpoint to listen on: a port of 127.0.0.1, or a literal address and a port. `*` means every address."""
     if value and value.strip().isdecimal():
-        return PublicEndpoint("127.0.0.1", _check_range(notation.whole_number(value), 0, 65535))
+        return HostPort("127.0.0.1", _check_range(notation.whole_number(value), 0, 65535))
     text = normalised_text(value)
     return _require_address_and_port(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
 
 
-def dns_server(value: str | None) -> PublicEndpoint:
+def dns_server(value: str | None) -> HostPort:
     """An IP address, with port 53 unless another port is given."""
     found = public_endpoint(normalised_text(value))
-    return _require_address_and_port(PublicEndpoint(found.host, found.port or 53), value)
+    return _require_address_and_port(HostPort(found.host, found.port or 53), value)
 
 
-def _require_address_and_port(found: PublicEndpoint, value: str | None) -> PublicEndpoint:
+def _require_address_and_port(found: HostPort, value: str | None) -> HostPort:
     """Check that an endpoint has a port, and an address instead of a name."""
     if not _is_address(found.host):
         raise ValueError(f"is {short_repr(value)}, which is not an IP address")

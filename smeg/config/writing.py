@@ -14,7 +14,7 @@ from typing import Any
 from smeg.config.command_keys import ConfiguredShare
 from smeg.config.configuration import Config, default_text
 from smeg.config.declaration import Key
-from smeg.config.keys import FOR_ONE_MESH, KEYS, MESHES
+from smeg.config.keys import KEYS, MESHES, PER_MESH_KEYS
 from smeg.config.reading import ParsedFile
 from smeg.documents.profile import Service
 
@@ -61,7 +61,7 @@ def commented(config: Config) -> str:
         "# and edit the value. `smeg-cli config check FILE` finds mistakes.\n"
     ]
     parts += [_commented_key(key, config) for key in KEYS]
-    names = ", ".join(key.name for key in FOR_ONE_MESH)
+    names = ", ".join(key.name for key in PER_MESH_KEYS)
     parts.append(
         f"{_comment(f'Different values for single meshes, by name or id. It can contain {names}.')}#{MESHES}: {{}}\n"
     )

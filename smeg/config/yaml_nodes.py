@@ -12,7 +12,7 @@ from smeg.config.yaml_diagnostics import LINE_BREAK, diagnose
 from smeg.notation import short_repr
 from smeg.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
 
-ONE_A_LINE = "one `key: value` per line"
+ONE_KEY_PER_LINE = "one `key: value` per line"
 _MAX_DEPTH = 100
 """The maximum nesting of brackets. PyYAML's parsing time grows with the square of the depth."""
 ReportMistake = Callable[[int, str, str], None]
@@ -35,7 +35,7 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
         report(1, f"the file has {len(text)} characters", f"at most {max_length}")
         return None
     if (index := _index_of_excess_nesting(text)) is not None:
-        report(1 + len(LINE_BREAK.findall(text[:index])), "the file is nested too deeply", ONE_A_LINE)
+        report(1 + len(LINE_BREAK.findall(text[:index])), "the file is nested too deeply", ONE_KEY_PER_LINE)
         return None
     try:
         loader = _Loader(text)
@@ -51,7 +51,7 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
         # The scanner itself fails on some text, such as an escape beyond Unicode, or a version with a thousand digits.
         report(loader.line + 1, f"the line cannot be read: {error}", "")
     except RecursionError:
-        report(loader.line + 1, "the file is nested too deeply", ONE_A_LINE)
+        report(loader.line + 1, "the file is nested too deeply", ONE_KEY_PER_LINE)
     else:
         return node
     finally:
@@ -86,7 +86,7 @@ def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "")
     a missing space has turned the mapping into a scalar, the result points at that typo."""
     found = diagnose(text, node.start_mark.line, node.end_mark.line) if isinstance(node, ScalarNode) else None
     if found is None:
-        return line_of(node), f"{subject}is {shape(node)}", expected
+        return line_of(node), f"{subject}is {describe_node(node)}", expected
     index, (what, instead) = found
     return index + 1, what, instead
 
@@ -123,7 +123,7 @@ def shown_key(name: str) -> str:
     return name if re.fullmatch(r"[A-Za-z0-9_.-]{1,60}", name) else short_repr(name)
 
 
-def shape(node: Node) -> str:
+def describe_node(node: Node) -> str:
     match node:
         case ScalarNode():
             return "empty" if is_empty(node) else "a single value"

@@ -14,13 +14,13 @@ from yaml.nodes import MappingNode, Node, ScalarNode
 from smeg.config.foreign_files import detect_foreign_file
 from smeg.config.yaml_diagnostics import normalise_whitespace
 from smeg.config.yaml_nodes import (
-    ONE_A_LINE,
+    ONE_KEY_PER_LINE,
     compose,
+    describe_node,
     explain_non_mapping,
     last_line,
     line_of,
     scalar,
-    shape,
     shown_key,
 )
 
@@ -51,10 +51,10 @@ class YamlReader:
                 return node
             case None | ScalarNode(value=""):
                 return None
-        self._no_mapping(node, "", f"a mapping: {ONE_A_LINE}")
+        self._report_non_mapping(node, "", f"a mapping: {ONE_KEY_PER_LINE}")
         return None
 
-    def _no_mapping(self, node: Node, path: str, expected: str) -> None:
+    def _report_non_mapping(self, node: Node, path: str, expected: str) -> None:
         line, mistake, instead = explain_non_mapping(self._text, node, expected, "" if path else "the file ")
         self.add_mistake(line, path, mistake, instead)
 
@@ -62,12 +62,12 @@ class YamlReader:
         """The entries of a mapping. Records an error for each duplicate or non-scalar key."""
         found: Entries = {}
         if not isinstance(node, MappingNode):
-            self._no_mapping(node, path, expected)
+            self._report_non_mapping(node, path, expected)
             return found
         for name, value in node.value:
             line = line_of(name)
             if not isinstance(name, ScalarNode):
-                self.add_mistake(line, path, "has a key that is not text", ONE_A_LINE)
+                self.add_mistake(line, path, "has a key that is not text", ONE_KEY_PER_LINE)
             elif name.value in found:
                 mistake = f"is set twice; the first is on line {found[name.value][0]}"
                 self.add_mistake(line, shown_key(name.value), mistake, "each key once")
@@ -78,7 +78,7 @@ class YamlReader:
     def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
         """Yield the validated value of a scalar, or record an error and yield nothing. None can be a valid value."""
         if not isinstance(node, ScalarNode):
-            self.add_mistake(line_of(node), path, f"is {shape(node)}", expected)
+            self.add_mistake(line_of(node), path, f"is {describe_node(node)}", expected)
             return
         try:
             value = check(scalar(node))

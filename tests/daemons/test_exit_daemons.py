@@ -47,7 +47,7 @@ with socket.create_connection(("{WEB}", {PORT}), 10) as connection:
 
 
 def transfers(host: Host) -> bool:
-    """Whether `BYTES` bytes reach the server outside and come back."""
+    """Whether `BYTES_PER_UNIT` bytes reach the server outside and come back."""
     return host.run([sys.executable, "-IS", "-c", TRANSFER], check=False, timeout=60 * PATIENCE).returncode == 0
 
 

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.config.values import PublicEndpoint
+from smeg.config.values import HostPort
 from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
@@ -18,7 +18,7 @@ from tests.helpers.builders import QUICK
 from tests.helpers.nodes import wait_for
 from tests.routing.routed_meshes import Meshes
 
-REFUSING = PublicEndpoint("::1", 1)
+REFUSING = HostPort("::1", 1)
 
 
 @QUICK
@@ -75,7 +75,7 @@ def test_of_two_networks_that_without_a_route_is_withdrawn_and_reached_through_o
     assert plain.vias(world["a"]) == {office: other.key, lab: gate.key}
 
 
-def reaches(*targets: PublicEndpoint) -> bool:
+def reaches(*targets: HostPort) -> bool:
     attempt = TcpProbe.start(targets)
     wait_for("the attempt ends", attempt.poll, TIMEOUT)
     attempt.close()
@@ -84,11 +84,11 @@ def reaches(*targets: PublicEndpoint) -> bool:
 
 def test_one_target_that_accepts_is_enough() -> None:
     with socket.create_server(("::1", 0), family=socket.AF_INET6) as server:
-        accepting = PublicEndpoint("::1", server.getsockname()[1])
+        accepting = HostPort("::1", server.getsockname()[1])
         assert reaches(accepting)
         assert reaches(REFUSING, accepting)
 
 
 def test_targets_that_refuse_or_have_no_route_are_not_reached() -> None:
     assert not reaches(REFUSING)
-    assert not reaches(REFUSING, PublicEndpoint("ff02::1", 9))
+    assert not reaches(REFUSING, HostPort("ff02::1", 9))

@@ -7,7 +7,7 @@ import select
 import socket
 from collections.abc import Iterable
 
-from smeg.config.values import PublicEndpoint
+from smeg.config.values import HostPort
 from smeg.edges.system.sockets import underlay_socket
 
 
@@ -20,7 +20,7 @@ class TcpProbe:
         """Whether a connection has been established."""
 
     @classmethod
-    def start(cls, targets: Iterable[PublicEndpoint]) -> TcpProbe:
+    def start(cls, targets: Iterable[HostPort]) -> TcpProbe:
         probe = cls()
         for target in targets:
             probe._dial(target)
@@ -42,7 +42,7 @@ class TcpProbe:
             sock.close()
         self._sockets.clear()
 
-    def _dial(self, target: PublicEndpoint) -> None:
+    def _dial(self, target: HostPort) -> None:
         sock = underlay_socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         self._sockets.append(sock)
         error = sock.connect_ex((target.host, target.port or 0))
