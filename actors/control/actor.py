@@ -215,7 +215,7 @@ class ControlActor(Actor):
                 self._reply(pending.client, problem)
 
     def _log_change(self, command: Command, reply: m.Reply) -> None:
-        if find(command.name, command.arguments).effect == "shows":
+        if find(command.name, command.arguments).effect == "read":
             return
         if reply.problem is not None:
             # The arguments of a failed command may be anything, such as a key that was pasted by mistake.

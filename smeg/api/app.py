@@ -34,21 +34,9 @@ from smeg.api.schemas import response_model
 from smeg.commands.values import ProblemRow
 
 WEB_UI_FOLDER = Path(__file__).parent / "page"
-_TOPICS = (
-    diagnostics,
-    meshes,
-    members,
-    invitations,
-    admins,
-    profile,
-    devices,
-    routes,
-    exits,
-    shares,
-    rules,
-    events,
-    web,
-)
+_ROUTE_MODULES = (
+    diagnostics, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events, web,
+)  # fmt: skip
 _ERROR_STATUSES = {
     400: "An argument is invalid.",
     401: "The token is missing or invalid.",
@@ -88,7 +76,7 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
     # The middleware in `guard.py` checks the token. This dependency only documents it in OpenAPI.
     token = Security(HTTPBearer(auto_error=False, description="The API token, or the token of a sign-in."))
     dependencies = [token, Depends(reject_unknown_parameters)]
-    for router in (*(topic.router for topic in _TOPICS), declared_operations()):
+    for router in (*(module.router for module in _ROUTE_MODULES), declared_operations()):
         app.include_router(router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
         v1.router,

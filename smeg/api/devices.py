@@ -12,6 +12,7 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
+from smeg.api.responses import Configuration
 from smeg.commands.declaration import Http
 from smeg.commands.devices import PREPARE_DEVICE, DeviceOptions, ExpiringDeviceArguments
 from smeg.commands.routes import PLAN
@@ -25,12 +26,8 @@ router = APIRouter()
 
 
 class NewDevice(ExpiringDeviceArguments, QrOption):
-    dns: NotRequired[Annotated[list[str], Constraints("addresses", example=["9.9.9.9"])]]
+    dns: NotRequired[Annotated[list[str], Constraints("ip addresses", example=["9.9.9.9"])]]
     """DNS servers for the device."""
-
-
-class Configuration(TypedDict):
-    configuration: str
 
 
 class CreatedDevice(NewClient, Configuration, QrField):

@@ -1,4 +1,7 @@
-"""Implements the REST operations for metrics, `doctor`, convergence and configuration files."""
+"""Implements the REST operations that check a node: its metrics, host (`doctor`), replication and configuration.
+
+"The predecessor" in the OpenAPI text is smegd, the program that smegmesh replaces.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +12,9 @@ from fastapi import APIRouter, Query, Response
 from pydantic import Field
 
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.devices import Configuration
 from smeg.api.operations import operation
 from smeg.api.request_types import SECONDS, MeshInPath
-from smeg.api.responses import json
+from smeg.api.responses import Configuration, json
 from smeg.api.schemas import response_model
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence
@@ -55,9 +57,9 @@ async def convergence(
     deadline = anyio.current_time() + wait
     check = ConvergenceCheck()
     while True:
-        answer = await anyio.to_thread.run_sync(daemon.ask, CONVERGE({"mesh": mesh}))
-        if check.record_response(answer) or anyio.current_time() >= deadline:
-            return json(answer)
+        response = await anyio.to_thread.run_sync(daemon.ask, CONVERGE({"mesh": mesh}))
+        if check.record_response(response) or anyio.current_time() >= deadline:
+            return json(response)
         await anyio.sleep(CONVERGE_INTERVAL_SECONDS)
 
 

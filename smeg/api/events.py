@@ -1,7 +1,7 @@
 """Serves the daemon's events, by polling or as a stream of server-sent events (WHATWG HTML, 9.2).
 
-Each stream polls the daemon twice a second, and survives its restart. An event's id is `RUN:NUMBER`, where `RUN`
-identifies the daemon process. So a client that reconnects with `Last-Event-ID` misses no events.
+Each stream polls the daemon twice a second, and survives a restart of the daemon. An event's id is `RUN:NUMBER`, where
+`RUN` identifies the daemon process. So a client that reconnects with `Last-Event-ID` misses no events.
 """
 
 from __future__ import annotations
@@ -115,9 +115,9 @@ async def _event_stream(
         _STREAM_SLOTS.release()
 
 
-def _resume_request(mesh: str | None, text: str | None) -> EventsRequest | None:
-    """The request for the events after the event id `text`. None if `text` is not a valid id."""
-    run, _, number = (text or "").rpartition(":")
+def _resume_request(mesh: str | None, event_id: str | None) -> EventsRequest | None:
+    """The request for the events after `event_id`. None if that is not a valid id."""
+    run, _, number = (event_id or "").rpartition(":")
     is_id = run and number.isascii() and number.isdigit()
     return {"mesh": mesh, "run": run, "since": int(number) + 1} if is_id else None
 

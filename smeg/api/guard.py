@@ -38,7 +38,7 @@ RATE = 50.0
 """Accepted requests per second and address. Authenticated and anonymous requests have separate buckets."""
 BURST = 200
 MAX_IN_FLIGHT = MAX_CONNECTIONS
-"""Concurrent requests per address, counted separately in the same way. A request can outlive its connection."""
+"""Concurrent requests per address, authenticated and anonymous ones apart. A request can outlive its connection."""
 REJECTED_RATE = 5.0
 """Rejected requests per second. They have their own bucket, so that token guessing cannot throttle a valid client."""
 REJECTED_BURST = 20
@@ -56,7 +56,7 @@ _API_TOKEN_ONLY = re.compile(
     r"|POST /api/v1/mesh/(create|join)",
     re.S,
 )
-"""Forbidden to browser sessions, which could use these operations to outlive their revocation or end other sessions."""
+"""Operations with which a browser session could keep access after its revocation, or revoke other sessions."""
 _TOO_MANY_REQUESTS = Problem("too-many-requests", "too many requests at once", "wait a second")
 _PORT = re.compile(r":[0-9]{1,5}$")
 _PAGE_CSP = (
@@ -103,11 +103,11 @@ def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejectio
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
         return Rejection(403, Problem("foreign-origin", "cross-origin requests are not allowed", hint))
     if is_api and path not in PUBLIC_PATHS and not _has_token(policy.token, headers):
-        return _no_token()
+        return _unauthorised()
     return None
 
 
-def _no_token() -> Rejection:
+def _unauthorised() -> Rejection:
     hint = "send `Authorization: Bearer TOKEN`; smeg-api prints the path of the token file when it starts"
     challenge = {"www-authenticate": 'Bearer realm="smeg-api"'}
     return Rejection(401, Problem("no-token", "the API token is missing or invalid", hint), challenge)
@@ -123,16 +123,16 @@ def check_body(method: str, headers: Headers, size: int) -> Rejection | None:
 
 
 def _has_token(token: Secret, headers: Headers) -> bool:
-    sent = _bearer_token(headers)
-    return sent is not None and hmac.compare_digest(sent.encode(), token.reveal())
+    presented = _bearer_token(headers)
+    return presented is not None and hmac.compare_digest(presented.encode(), token.reveal())
 
 
 def _bearer_token(headers: Headers) -> str | None:
     values = headers.getlist("authorization")
     if len(values) != 1:
         return None
-    scheme, _, sent = values[0].partition(" ")
-    return sent.strip() if scheme.lower() == "bearer" else None
+    scheme, _, presented = values[0].partition(" ")
+    return presented.strip() if scheme.lower() == "bearer" else None
 
 
 class Guard:
@@ -184,8 +184,8 @@ class Guard:
             return rejection
         # The session may have been revoked while the client delayed the body.
         if self._mesh_access and SIGN_IN in scope and scope[SIGN_IN] not in self._mesh_access.sign_ins.current():
-            return _no_token()
-        await self._app(scope, _replaying(body, receive), send)
+            return _unauthorised()
+        await self._app(scope, _replay_body(body, receive), send)
         return None
 
     async def _authenticate(self, scope: Scope, headers: Headers) -> Rejection | None:
@@ -230,7 +230,7 @@ async def _read_body(receive: Receive) -> bytes:
     return body
 
 
-def _replaying(body: bytes, receive: Receive) -> Receive:
+def _replay_body(body: bytes, receive: Receive) -> Receive:
     """A `receive` function that first returns the body, which the guard has already read."""
     replayed = False
 

@@ -24,14 +24,12 @@ from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError, Problem, SmegError
 
-PORT = API_PORT
-
 
 @click.command(cls=Program, context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--socket", type=click.Path(path_type=Path), metavar="PATH", help="The control socket of smeg-node.")
 @click.option("--listen", "address", default="127.0.0.1", show_default=True, metavar="ADDRESS",
               help="The address to serve on: a loopback address, or one of this node in a mesh.")  # fmt: skip
-@click.option("--port", type=BoundedInt(0, 65535), default=PORT, show_default=True, help="0 means any free port.")
+@click.option("--port", type=BoundedInt(0, 65535), default=API_PORT, show_default=True, help="0 means any free port.")
 @click.option("--token-file", type=click.Path(path_type=Path), metavar="FILE",
               help="The file with the token for clients. It is created if it does not exist.")  # fmt: skip
 @click.option("--host-name", "names", multiple=True, metavar="NAME[:PORT]",

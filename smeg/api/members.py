@@ -43,7 +43,7 @@ def inventory(daemon: Daemon, arguments: InMesh) -> dict[str, object]:
 class TargetsRequest(InMesh):
     port: NotRequired[Annotated[int, Constraints(low=1, high=65535, example=9478)]]
     """The port to scrape on every member. Give this or `service`."""
-    service: NotRequired[Annotated[str, Constraints("service")]]
+    service: NotRequired[Annotated[str, Constraints("service name")]]
     """Scrape the members that announce this service, at its port."""
     tag: NotRequired[Annotated[list[str], Constraints("tags")]]
     """Only members with all of these tags."""

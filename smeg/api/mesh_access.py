@@ -63,7 +63,7 @@ class MeshAccess:
         self.listeners = listeners
         self._daemon = daemon
         self._warn = warn
-        self._machines: dict[str, tuple[float, Mapping[str, Machine]]] = {}
+        self._machine_cache: dict[str, tuple[float, Mapping[str, Machine]]] = {}
         """A cache by mesh id: the time of the fetch, and the members and devices by address."""
         self._last_problems: dict[str, Problem] = {}
         self._fetch_lock = asyncio.Lock()
@@ -79,7 +79,7 @@ class MeshAccess:
         try:
             while True:
                 self._save()
-                with self._warning_once("syncing"):
+                with self._warn_once_on_error("syncing"):
                     await self._update_listeners()
                     if time.monotonic() >= next_sweep:
                         next_sweep = time.monotonic() + SWEEP_INTERVAL_SECONDS
@@ -89,11 +89,11 @@ class MeshAccess:
             self._save()
 
     def _save(self) -> None:
-        with self._warning_once("saving"):
+        with self._warn_once_on_error("saving"):
             self.sign_ins.save()
 
     @contextmanager
-    def _warning_once(self, task: str) -> Iterator[None]:
+    def _warn_once_on_error(self, task: str) -> Iterator[None]:
         """Catch a `SmegError` and warn of it, unless the previous run of `task` failed with the same error."""
         last_problem = self._last_problems.pop(task, None)
         try:
@@ -137,7 +137,7 @@ class MeshAccess:
 
     def machine_of(self, sign_in: SignIn) -> Machine:
         """The machine of a sign-in according to the cache, or else as it was when it signed in."""
-        _, machines = self._machines.get(sign_in.mesh, (0, {}))
+        _, machines = self._machine_cache.get(sign_in.mesh, (0, {}))
         return machines.get(sign_in.address, Machine(sign_in.address, sign_in.name))
 
     def matching_sign_ins(self, text: str, sign_ins: Iterable[SignIn]) -> list[SignIn]:
@@ -150,7 +150,7 @@ class MeshAccess:
         return [each for each, machine in machines.items() if each.id == text or machine.id in ids]
 
     def sender(self, scope: Scope) -> Sender | None:
-        """None unless the request came directly through a mesh: all users of a proxy would share its address."""
+        """The sender of a request from a mesh, else None. Proxied requests get None, because they share an address."""
         mesh, client = self.listeners.mesh_at(scope), scope.get("client")
         if mesh is None or client is None or any(name in Headers(scope=scope) for name in _PROXY_HEADERS):
             return None
@@ -188,14 +188,14 @@ class MeshAccess:
         """Refetch a mesh's machines if the cache is older than `max_age`, and revoke the sign-ins of all others.
         Returns the members and devices that may sign in, by address."""
         async with self._fetch_lock:
-            if mesh not in self._machines or time.monotonic() - self._machines[mesh][0] >= max_age:
+            if mesh not in self._machine_cache or time.monotonic() - self._machine_cache[mesh][0] >= max_age:
                 response = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
                 members = (row for row in response["members"] if row["state"] != "quarantined")
                 devices = (row for row in response["statics"] if not row["disabled"])
                 machines = {row["address"]: Machine(row["node"], row["name"]) for row in members}
                 machines |= {row["address"]: Machine(row["address"], row["name"]) for row in devices}
-                self._machines[mesh] = time.monotonic(), machines
+                self._machine_cache[mesh] = time.monotonic(), machines
                 in_mesh = (each for each in self.sign_ins.current() if each.mesh == mesh)
-                if gone := [each for each in in_mesh if each.address not in machines]:
-                    self.sign_ins.end(gone)
-            return self._machines[mesh][1]
+                if removed := [each for each in in_mesh if each.address not in machines]:
+                    self.sign_ins.end(removed)
+            return self._machine_cache[mesh][1]

@@ -63,14 +63,10 @@ class MeshListeners:
         """
         assert self._server is not None, "`attach` was called"
         async with self._update_lock:
-            mesh_by_address = {
-                address: mesh for address, mesh in {**self.addresses, **addresses}.items() if is_wanted(mesh)
-            }
-            wanted = (
-                {binding for binding in _host_bindings() if binding.address in mesh_by_address}
-                if mesh_by_address
-                else set()
-            )
+            candidates = {**self.addresses, **addresses}
+            mesh_by_address = {address: mesh for address, mesh in candidates.items() if is_wanted(mesh)}
+            available = _host_bindings() if mesh_by_address else []
+            wanted = {binding for binding in available if binding.address in mesh_by_address}
             for binding in self._sockets.keys() - wanted:
                 self._sockets.pop(binding).close()
             self._mesh_by_address = mesh_by_address

@@ -20,8 +20,8 @@ router = APIRouter()
 
 
 class NewMesh(TypedDict):
-    name: Annotated[str, Constraints("label", example="paris")]
-    ipv4: NotRequired[Annotated[str, Constraints("range or none", example="10.20.0.0/16")] | None]
+    name: Annotated[str, Constraints("dns label", example="paris")]
+    ipv4: NotRequired[Annotated[str, Constraints("ipv4 or none", example="10.20.0.0/16")] | None]
     """The IPv4 network of the members, or `none`. Default: an unused one."""
 
 
@@ -32,7 +32,7 @@ def new_mesh(daemon: Daemon, arguments: NewMesh) -> JoinedMesh:
 
 
 class JoinRequest(TypedDict):
-    token: Annotated[str, Constraints("invitation", example="smeg1.AAAA")]
+    token: Annotated[str, Constraints("token or code", example="smeg1.AAAA")]
     """A token, also with other text around it; or a short code."""
 
 

@@ -26,8 +26,8 @@ def declared_operations() -> APIRouter:
     router = APIRouter()
     for command in COMMANDS:
         if command.http is not None:
-            name = command.name.replace("-", "_")
-            _add(router, command.http, name, command.summary, command.arguments, command.answer, _forwarder(command))
+            name, forward = command.name.replace("-", "_"), _forwarder(command)
+            _add_route(router, command.http, name, command.summary, command.arguments, command.answer, forward)
     return router
 
 
@@ -40,16 +40,17 @@ def operation(router: APIRouter, http: Http) -> Callable[[F], F]:
     The function takes `daemon` and `arguments`, and optionally `request`."""
 
     def add(function: F) -> F:
-        hints = get_type_hints(function)
-        _add(router, http, function.__name__, getdoc(function) or "", hints["arguments"], hints["return"], function)
+        hints, summary = get_type_hints(function), getdoc(function) or ""
+        _add_route(router, http, function.__name__, summary, hints["arguments"], hints["return"], function)
         return function
 
     return add
 
 
-def _add(
+def _add_route(
     router: APIRouter, http: Http, name: str, summary: str, arguments: type, answer: type, function: Callable[..., Any]
 ) -> None:
+    """Register `function` as a route. `arguments` and `answer` are the types of its request and its response."""
     takes_request = "request" in signature(function).parameters
 
     def endpoint(daemon: Daemon, request: Request, body: Any = None, **parameters: object) -> Response:

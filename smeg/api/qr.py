@@ -11,7 +11,7 @@ from smeg.commands.values import Constraints
 
 
 class QrOption(TypedDict):
-    qr: NotRequired[Annotated[bool, Constraints("plain")]]
+    qr: NotRequired[Annotated[bool, Constraints("unparsed")]]
     """Include the secret as a QR code."""
 
 

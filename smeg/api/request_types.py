@@ -1,6 +1,6 @@
-"""Defines the pydantic types of request values, which accept notations like `"443"` for a port, or `24h`.
+"""Defines the pydantic types of request fields, which also accept strings such as `"443"` for a port, or `24h`.
 
-The OpenAPI document lists these notations as alternative string patterns.
+The OpenAPI document lists these string forms as alternative patterns.
 """
 
 from __future__ import annotations
@@ -30,13 +30,14 @@ from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
 from smeg.model.settings.tags import MAX_TAGS
 from smeg.replacing import replace
-from smeg.rules.parser import MAX_TEXT as MAX_TEXT_OF_RULES
+from smeg.rules.parser import MAX_TEXT as MAX_RULES_TEXT
 from smeg.steps.ipv4 import NO_IPV4
 from smeg.steps.joining import MAX_TOKEN
 
 MAX_PREFIXES = 64
-_SERVICE = "^[A-Za-z0-9]+(-[A-Za-z0-9]+)*$"
-_BLANK = "[ \\t\\r\\n]*"
+_SERVICE_PATTERN = "^[A-Za-z0-9]+(-[A-Za-z0-9]+)*$"
+_SERVICE_LIMITS = Field(min_length=1, max_length=15, json_schema_extra={"pattern": _SERVICE_PATTERN})
+_WHITESPACE = "[ \\t\\r\\n]*"
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,12 +64,11 @@ class FromText:
 
     def __get_pydantic_json_schema__(self, schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         plain = handler(schema)
-        text = {"type": "string", "pattern": f"^{_BLANK}(?:{self.pattern}){_BLANK}$"}
+        text = {"type": "string", "pattern": f"^{_WHITESPACE}(?:{self.pattern}){_WHITESPACE}$"}
         return {"anyOf": [plain, text]} if self.pattern else plain
 
 
 def case_insensitive(*words: str) -> FromText:
-    """One of these words, in upper or lower case."""
     forms = "|".join(form(word) for word in words for form in (str.lower, str.upper, str.capitalize))
     return FromText(lambda text: normalised_text(text).lower(), forms)
 
@@ -77,30 +77,35 @@ def _whole_seconds(text: str) -> int:
     return round(notation.seconds(text))
 
 
-def _network(text: str) -> str:
+def _subnet(text: str) -> str:
     try:
         return str(read_network(notation.single_spaced(text)))
     except LocalError as error:
         raise ValueError(error.problem.message) from None
 
 
-def _name(text: str, read: Callable[[str], str] = label) -> str:
-    """Parse a name with `read`. Its error is extended with the syntax of valid names."""
+def _dns_label(text: str, parse: Callable[[str], str] = label) -> str:
+    """Parse a name. The parser's error has the form "is 'x'…", and is reworded to state the syntax of valid names."""
     try:
-        return read(text)
+        return parse(text)
     except ValueError as error:
-        sent = notation.short_repr(text)
-        raise ValueError(str(error).replace(f"is {sent}", f"{sent} is not {LABEL_RULE}", 1)) from None
+        quoted = notation.short_repr(text)
+        raise ValueError(str(error).replace(f"is {quoted}", f"{quoted} is not {LABEL_RULE}", 1)) from None
+
+
+def _dns_label_as_typed(text: str) -> str:
+    """Validate a name, but keep its original spelling."""
+    return _dns_label(text) and text
 
 
 def _service(text: str) -> str:
-    if not re.fullmatch(_SERVICE, text):
+    if not re.fullmatch(_SERVICE_PATTERN, text):
         raise ValueError("should have only letters and digits, with single hyphens between them")
     return text
 
 
 def _alias(text: str) -> str:
-    return _name(text) if text.strip() else ""
+    return _dns_label(text) if text.strip() else ""
 
 
 def _ipv4_network(text: str) -> str:
@@ -111,14 +116,14 @@ def _prefix(text: str) -> str:
     return str(granted_prefix(notation.single_spaced(text)))
 
 
-def _invitation(text: str) -> str:
+def _token_or_code(text: str) -> str:
     return text if is_code(text) else extract_token(text)
 
 
 INTEGER = FromText(notation.whole_number, "[0-9]{1,9}")
 SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
 DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
-Label = Annotated[str, FromText(_name)]
+Label = Annotated[str, FromText(_dns_label)]
 """A name, possibly in Unicode, converted to a DNS label."""
 Alias = Annotated[str, FromText(_alias)]
 """A label, or an empty string."""
@@ -130,26 +135,24 @@ MeshInPath = Annotated[
     Name, Path(description="The mesh: its name, its id or a unique beginning of the id.", examples=["paris"])
 ]
 MeshFilter = Annotated[Name | None, Query(alias="mesh", description="Only this mesh.", examples=["paris"])]
-_NOTATIONS: Mapping[ValueFormat, Any] = {
-    "name": Name,
-    "label": Label,
-    "typed label": Annotated[str, FromText(lambda text: _name(text) and text)],  # Validated, but kept as typed.
+_TYPE_BY_FORMAT: Mapping[ValueFormat, Any] = {
+    "name or id": Name,
+    "dns label": Label,
+    "dns label as typed": Annotated[str, FromText(_dns_label_as_typed)],
     "alias": Alias,
     "description": Annotated[str, Field(max_length=MAX_DESCRIPTION_BYTES)],
-    "service": Annotated[
-        str, Field(min_length=1, max_length=15, json_schema_extra={"pattern": _SERVICE}), AfterValidator(_service)
-    ],
-    "texts": Annotated[list[Annotated[str, Field(max_length=MAX_TEXT)]], Field(max_length=MAX_TEXTS)],
-    "tags": Annotated[list[Annotated[str, FromText(partial(_name, read=tag))]], Field(max_length=MAX_TAGS)],
+    "service name": Annotated[str, _SERVICE_LIMITS, AfterValidator(_service)],
+    "txt attributes": Annotated[list[Annotated[str, Field(max_length=MAX_TEXT)]], Field(max_length=MAX_TEXTS)],
+    "tags": Annotated[list[Annotated[str, FromText(partial(_dns_label, parse=tag))]], Field(max_length=MAX_TAGS)],
     "prefixes": Annotated[list[Annotated[str, AfterValidator(_prefix)]], Field(max_length=MAX_PREFIXES)],
-    "network": Annotated[str, AfterValidator(_network)],
-    "range": Annotated[str, AfterValidator(_ipv4_network)],
-    "range or none": Annotated[str, AfterValidator(lambda text: text if text == NO_IPV4 else _ipv4_network(text))],
-    "addresses": Annotated[
+    "subnet": Annotated[str, AfterValidator(_subnet)],
+    "ipv4 network": Annotated[str, AfterValidator(_ipv4_network)],
+    "ipv4 or none": Annotated[str, AfterValidator(lambda text: text if text == NO_IPV4 else _ipv4_network(text))],
+    "ip addresses": Annotated[
         list[Annotated[str, AfterValidator(lambda text: str(ip_address(text.strip())))]], Field(max_length=8)
     ],
-    "invitation": Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(_invitation)],
-    "rules": Annotated[str, Field(max_length=MAX_TEXT_OF_RULES)],
+    "token or code": Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(_token_or_code)],
+    "acl yaml": Annotated[str, Field(max_length=MAX_RULES_TEXT)],
 }
 
 
@@ -157,18 +160,18 @@ def request_type(hint: Any) -> Any:
     """The pydantic type that parses an argument declared as `hint` in `smeg/commands/`."""
     if get_origin(hint) in (Union, UnionType):
         return request_type(get_args(hint)[0]) | None
-    hint, value = get_args(hint) if get_origin(hint) is Annotated else (hint, Constraints())
-    if value.notation in _NOTATIONS:
-        return _NOTATIONS[value.notation]
-    if value.notation == "plain":
+    hint, constraints = get_args(hint) if get_origin(hint) is Annotated else (hint, Constraints())
+    if constraints.format in _TYPE_BY_FORMAT:
+        return _TYPE_BY_FORMAT[constraints.format]
+    if constraints.format == "unparsed":
         return hint
     if hint is bool:
         return Annotated[bool, FromText(notation.read_boolean, notation.BOOLEAN_PATTERN)]
     if hint is int:
-        from_text = replace(DURATION if value.notation == "duration" else INTEGER, limits=value)
-        return Annotated[int, Field(ge=value.low, le=value.high), from_text]
+        from_text = replace(DURATION if constraints.format == "duration" else INTEGER, limits=constraints)
+        return Annotated[int, Field(ge=constraints.low, le=constraints.high), from_text]
     if get_origin(hint) is Literal:
         return Annotated[hint, case_insensitive(*get_args(hint))]
     if get_origin(hint) is list:
         hint = GenericAlias(list, request_type(get_args(hint)[0]))
-    return Annotated[hint, Field(min_length=value.low, max_length=value.high)]
+    return Annotated[hint, Field(min_length=constraints.low, max_length=constraints.high)]

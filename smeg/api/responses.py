@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Any
+from typing import Any, TypedDict
 
 import orjson
 from fastapi import FastAPI, Request, Response
@@ -17,10 +17,13 @@ from smeg.notation import short_repr
 from smeg.steps.redaction import problem_fields
 
 V1_PREFIX = "/api/v1"
-_SECRETS = ("token", "bootstrap", "secret")
+_SECRET_FIELDS = ("token", "bootstrap", "secret")
 """The fields whose values must not appear in error messages."""
-_MAX_ERRORS = 5
-"""How many validation errors of one request are reported."""
+_MAX_REPORTED_ERRORS = 5
+
+
+class Configuration(TypedDict):
+    configuration: str  # The text of a configuration file.
 
 
 def json(content: object, status: int = 200) -> Response:
@@ -31,23 +34,22 @@ def error_response(status: int, problem: Problem) -> Response:
     return json({"error": problem_fields(problem)}, status)
 
 
-def _predecessor_error(problem: Problem) -> Response:
-    """An error in the form of the legacy API under `V1_PREFIX`: `{"error": "…"}`."""
+def _v1_error(problem: Problem) -> Response:
+    """An error in the form of the older API under `V1_PREFIX`: `{"error": "…"}`."""
     status = 400 if problem.code == "no-token" else http_status(problem)
     return json({"error": str(Problem(**problem_fields(problem)))}, status)
 
 
 def install_error_handlers(app: FastAPI) -> None:
-
     @app.exception_handler(SmegError)
     def smeg_error(request: Request, error: SmegError) -> Response:
         if request.url.path.startswith(f"{V1_PREFIX}/"):
-            return _predecessor_error(error.problem)
+            return _v1_error(error.problem)
         return error_response(http_status(error.problem), error.problem)
 
     @app.exception_handler(RequestValidationError)
     def invalid_request(request: Request, error: RequestValidationError) -> Response:
-        message = "; ".join(_describe(each) for each in error.errors()[:_MAX_ERRORS])
+        message = "; ".join(_validation_message(each) for each in error.errors()[:_MAX_REPORTED_ERRORS])
         return error_response(422, Problem("bad-request", message, "see /api/openapi.json for the expected form"))
 
     @app.exception_handler(HTTPException)
@@ -79,7 +81,7 @@ def reject_unknown_parameters(request: Request) -> None:
             raise RequestValidationError([{"loc": ("query", name), "type": "extra_forbidden", "msg": ""}])
 
 
-def _describe(error: Any) -> str:
+def _validation_message(error: Any) -> str:
     """Format a pydantic validation error: the field, the value that was sent, and what is wrong with it."""
     location, *field_path = error["loc"]
     reason = str((error.get("ctx") or {}).get("error", "")) or error["msg"]
@@ -92,10 +94,10 @@ def _describe(error: Any) -> str:
             return f"{short_repr(field_path[0])} is not known"
         case "too_long" if field_path:
             return f"{field_path[0]}: {len(error['input'])} are too many; at most {error['ctx']['max_length']} fit"
-    if not field_path or field_path[0] in _SECRETS:
+    if not field_path or field_path[0] in _SECRET_FIELDS:
         return f"{field_path[0] if field_path else location}: {reason}"
     # Put the value first. pydantic's messages start like "Input should be", and ours with a verb or with the value.
-    reason, sent = re.sub("^(Input|String|List) (?=should)", "", reason), short_repr(error["input"])
-    reason = reason.replace(f"is {sent}, which ", f"{sent} ")
-    lacks_value = re.match("(should|is|has) ", reason) and sent not in reason
-    return f"{field_path[0]}: {sent} {reason}" if lacks_value else f"{field_path[0]}: {reason}"
+    reason, value = re.sub("^(Input|String|List) (?=should)", "", reason), short_repr(error["input"])
+    reason = reason.replace(f"is {value}, which ", f"{value} ")
+    lacks_value = re.match("(should|is|has) ", reason) and value not in reason
+    return f"{field_path[0]}: {value} {reason}" if lacks_value else f"{field_path[0]}: {reason}"

@@ -58,7 +58,7 @@ Word = Annotated[str, Constraints(low=1, high=256)]
 
 
 class DraftRequest(TypedDict):
-    text: Annotated[str, Constraints("rules", example="allow: []")]
+    text: Annotated[str, Constraints("acl yaml", example="allow: []")]
     """The rules in YAML."""
     source: NotRequired[Word | None]
     """`from` of the rule to add. Without it, the text stays as it is."""

@@ -57,20 +57,17 @@ class Body(BaseModel):
     model_config = ConfigDict(extra="forbid", strict=True)
 
 
-def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
-    """The model of a request body that has the fields `names` of `typed`."""
-    fields = {name: (request_type(field.type), _field(typed, name)) for name, field in fields_of(typed).items()}
-    chosen: dict[str, Any] = {name: fields[name] for name in names}
-    return create_model(_SCHEMA_NAMES.get(typed.__name__, typed.__name__) + "Body", __base__=Body, **chosen)
+def body_model(cls: type, names: Collection[str]) -> type[BaseModel]:
+    """The model of a request body that has the fields `names` of the `TypedDict` `cls`."""
+    fields: dict[str, Any] = {name: (request_type(fields_of(cls)[name].type), _field(cls, name)) for name in names}
+    return create_model(_SCHEMA_NAMES.get(cls.__name__, cls.__name__) + "Body", __base__=Body, **fields)
 
 
 @cache
-def response_model(typed: type) -> type[BaseModel]:
+def response_model(cls: type) -> type[BaseModel]:
     """The model of a response. It is only for OpenAPI: the daemon's response is forwarded without validation."""
-    fields: dict[str, Any] = {
-        name: (response_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
-    }
-    return create_model(_SCHEMA_NAMES.get(typed.__name__, typed.__name__), **fields)
+    fields: dict[str, Any] = {name: (response_type(f.type), _field(cls, name)) for name, f in fields_of(cls).items()}
+    return create_model(_SCHEMA_NAMES.get(cls.__name__, cls.__name__), **fields)
 
 
 def response_type(hint: Any) -> Any:
@@ -85,29 +82,30 @@ def response_type(hint: Any) -> Any:
     return GenericAlias(origin, tuple(map(response_type, inner)))
 
 
-def _field(typed: type, name: str) -> Any:
-    optional: dict[str, Any] = {} if fields_of(typed)[name].is_required else {"default_factory": lambda: None}
-    return Field(**field_documentation(typed, name), **optional)
+def _field(cls: type, name: str) -> Any:
+    optional: dict[str, Any] = {} if fields_of(cls)[name].is_required else {"default_factory": lambda: None}
+    return Field(**field_documentation(cls, name), **optional)
 
 
-def field_documentation(typed: type, name: str) -> dict[str, Any]:
+def field_documentation(cls: type, name: str) -> dict[str, Any]:
     """The description and the example of a field, as keywords for pydantic and FastAPI."""
-    value, text = constraints_of(fields_of(typed)[name].type), _docstrings(typed).get(name, "")
-    if value.notation == "duration":
+    constraints, text = constraints_of(fields_of(cls)[name].type), _field_docstrings(cls).get(name, "")
+    if constraints.format == "duration":
         text += " In seconds, or a duration like `24h`."
-    return {"description": text.strip() or None, "examples": None if value.example is None else [value.example]}
+    examples = None if constraints.example is None else [constraints.example]
+    return {"description": text.strip() or None, "examples": examples}
 
 
 @cache
-def _docstrings(typed: type) -> dict[str, str]:
+def _field_docstrings(cls: type) -> dict[str, str]:
     """The fields' docstrings by name, parsed from the source: a `TypedDict` keeps neither them nor its bases."""
-    definition = _classes(typed.__module__).get(typed.__name__)
+    definition = _class_definitions(cls.__module__).get(cls.__name__)
     if definition is None:
         return {}
     docstrings: dict[str, str] = {}
     for base in definition.bases:
-        if is_typeddict(inherited := getattr(sys.modules[typed.__module__], ast.unparse(base))):
-            docstrings |= _docstrings(inherited)
+        if is_typeddict(inherited := getattr(sys.modules[cls.__module__], ast.unparse(base))):
+            docstrings |= _field_docstrings(inherited)
     for pair in pairwise(definition.body):
         match pair:
             case ast.AnnAssign(target=ast.Name(name)), ast.Expr(ast.Constant(str(text))):
@@ -116,7 +114,6 @@ def _docstrings(typed: type) -> dict[str, str]:
 
 
 @cache
-def _classes(module: str) -> dict[str, ast.ClassDef]:
-    return {
-        each.name: each for each in ast.parse(getsource(sys.modules[module])).body if isinstance(each, ast.ClassDef)
-    }
+def _class_definitions(module: str) -> dict[str, ast.ClassDef]:
+    module_tree = ast.parse(getsource(sys.modules[module]))
+    return {each.name: each for each in module_tree.body if isinstance(each, ast.ClassDef)}

@@ -15,13 +15,11 @@ from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 from smeg.steps.sharing import SharedNetwork, share_network
 
 router = APIRouter()
-_MapTo = TypedDict(
-    "_MapTo", {"as": NotRequired[Annotated[str, Constraints("network", example="10.201.0.0/24")] | None]}
-)
+_MapTo = TypedDict("_MapTo", {"as": NotRequired[Annotated[str, Constraints("subnet", example="10.201.0.0/24")] | None]})
 
 
 class ShareSubnetRequest(SubnetArguments, _MapTo):
-    site: NotRequired[Annotated[str, Constraints("label", example="office")] | None]
+    site: NotRequired[Annotated[str, Constraints("dns label", example="office")] | None]
     """A name for the site; by default the name of this node. Subnet routers with the same subnet and site fail
     over to each other."""
     translate: NotRequired[bool]
@@ -39,7 +37,7 @@ class Shared(SharedNetwork, ShareList):
 
 
 class EnableIpv4Request(InMesh):
-    range: NotRequired[Annotated[str, Constraints("range", example="10.20.0.0/16")] | None]
+    range: NotRequired[Annotated[str, Constraints("ipv4 network", example="10.20.0.0/16")] | None]
     """The IPv4 network of the mesh."""
 
 

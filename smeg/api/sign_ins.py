@@ -55,7 +55,7 @@ class _Link(Struct, frozen=True):
     created: float
 
 
-class _Saved(Struct, frozen=True):
+class _SavedState(Struct, frozen=True):
     api_token_digest: str
     meshes: frozenset[str] = frozenset()
     sign_ins: tuple[SignIn, ...] = ()
@@ -66,20 +66,19 @@ class SignIns:
     saved, and is revoked even if saving fails."""
 
     def __init__(self, file: Path, api_token: Secret, clock: Callable[[], float]) -> None:
-        """`clock` returns seconds since 1970."""
         self._file = file
         self._api_token = api_token
-        self._clock = clock
+        self._clock = clock  # Returns Unix time.
         self._links: dict[str, _Link] = {}
-        self._state = _Saved(self._digest(""))
-        self._on_disk: _Saved | None = self._state
+        self._state = _SavedState(self._digest(""))
+        self._on_disk: _SavedState | None = self._state
         """None if the content of the file is not known."""
 
     def load(self) -> None:
         """Read the file. Raises `LocalError` (`sign-ins-unreadable`), in which case no browser is signed in."""
         try:
             with open(os.open(self._file, _OPEN_FLAGS), "rb") as file:
-                saved = msgspec.json.decode(file.read() or b"", type=_Saved)
+                saved = msgspec.json.decode(file.read() or b"", type=_SavedState)
         except FileNotFoundError:
             return
         except (OSError, ValueError, msgspec.DecodeError) as error:
@@ -131,13 +130,14 @@ class SignIns:
         return token, sign_in
 
     def end(self, ended: Collection[SignIn]) -> None:
+        """Revoke these sign-ins, drop the expired ones, and save."""
         self._state = replace(self._state, sign_ins=tuple(each for each in self.current() if each not in ended))
         self.save()
 
     def end_all(self) -> None:
         """Revoke all links and sign-ins, and disable the web UI in all meshes."""
         self._links.clear()
-        self._state = _Saved(self._state.api_token_digest)
+        self._state = _SavedState(self._state.api_token_digest)
         self.save()
 
     def save(self) -> None:
@@ -153,7 +153,7 @@ class SignIns:
                 raise LocalError(error.problem.code, message, error.problem.hint) from error
             self._on_disk = self._state
 
-    def _commit(self, state: _Saved) -> None:
+    def _commit(self, state: _SavedState) -> None:
         """Replace the file atomically, and adopt `state` only if that succeeds."""
         if state != self._on_disk:
             write_file(self._file, msgspec.json.encode(state), PRIVATE)

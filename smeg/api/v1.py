@@ -1,4 +1,4 @@
-"""Serves `/api/v1`, the REST API of smegmesh's predecessor, for clients that were written for it.
+"""Serves `/api/v1`, the REST API of smegd (the program that smegmesh replaces), for clients that were written for it.
 
 Responses and errors (`{"error": "…"}`) keep their old form. One request differs: joining now needs a token, which is
 sent in the field `bootstrap` in place of the bootstrap address.
@@ -23,8 +23,8 @@ from smeg.commands.profile import PUT_ALIAS, PUT_DESCRIPTION
 from smeg.commands.routes import PLAN, ROUTES, PeerRow, RouteRow
 from smeg.errors import LocalError, SmegError
 
-_SECOND = 1_000_000_000
-"""One second in nanoseconds, the predecessor's unit of the keepalive interval."""
+_NANOSECONDS_PER_SECOND = 1_000_000_000
+"""smegd reports the keepalive interval in nanoseconds."""
 
 
 class OldError(BaseModel):
@@ -75,7 +75,7 @@ OldPort = Annotated[int, Field(ge=1024, lt=65535), INTEGER]
 
 
 class OldSettings(Body):
-    """The settings that the predecessor had for each mesh. Only `alias` and `description` are used. The others are in
+    """The settings that smegd had for each mesh. Only `alias` and `description` are used. The others are in
     the configuration, for the whole node."""
 
     port: OldPort | None = Field(None, description="Rejected: set wireguardPort in the configuration.")
@@ -156,20 +156,21 @@ def _refuse_port(port: int | None) -> None:
 
 
 def _old_mesh(daemon: Daemon, name: str) -> dict[str, Any]:
-    answer = daemon.ask(MEMBERS({"mesh": name}))
-    mesh_id = answer["mesh"]["id"]
+    member_list = daemon.ask(MEMBERS({"mesh": name}))
+    mesh_id = member_list["mesh"]["id"]
     routes = daemon.ask(ROUTES({"mesh": mesh_id}))["routes"]
     try:
         peers = {row["public_key"]: row for row in daemon.ask(PLAN({"mesh": mesh_id}))["peers"]}
     except SmegError:
         # The interface is not set up yet.
         peers = {}
-    nodes = [_old_node(row, routes, peers.get(row["wireguard"])) for row in answer["members"]]
+    nodes = [_old_node(row, routes, peers.get(row["wireguard"])) for row in member_list["members"]]
     return {"meshid": mesh_id, "nodes": {node["wgHost"]: node for node in nodes}}
 
 
 def _old_node(row: MemberRow, routes: list[RouteRow], peer: PeerRow | None) -> dict[str, Any]:
     age = row["handshake_age"]
+    own_routes = (route for route in routes if route["node"] == row["node"])
     return {
         "alias": row["alias"] or row["name"],
         "wgHost": f"{row['address']}/128",
@@ -178,14 +179,12 @@ def _old_node(row: MemberRow, routes: list[RouteRow], peer: PeerRow | None) -> d
         "timestamp": 0 if age is None else int(time.time() - age),
         "description": row["description"],
         "publicKey": row["wireguard"],
-        "routes": [
-            {"prefix": route["prefix"], "path": route["path"]} for route in routes if route["node"] == row["node"]
-        ],
+        "routes": [{"prefix": route["prefix"], "path": route["path"]} for route in own_routes],
         "services": {each["name"]: f"{each['protocol']}/{each['port']}" for each in row["services"]},
         "stats": {
             "totalTransmit": row["sent"],
             "totalReceived": row["received"],
-            "keepaliveInterval": peer["keepalive"] * _SECOND if peer else 0,
+            "keepaliveInterval": peer["keepalive"] * _NANOSECONDS_PER_SECOND if peer else 0,
             "allowedIps": peer["allowed_ips"] if peer else [],
         },
     }

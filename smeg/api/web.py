@@ -46,14 +46,13 @@ async def web(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Res
     if address is None or not has_mesh_address(address):
         message = f"this machine has no interface with its address in {name}"
         raise LocalError("no-mesh-address", message, "see `smeg-cli status`")
-    closed_for, unchecked = await anyio.to_thread.run_sync(
-        _blocked_machines, daemon, members, address, access.listeners.port
-    )
+    port = access.listeners.port
+    blocked, unchecked = await anyio.to_thread.run_sync(_blocked_machines, daemon, members, address, port)
     secret = access.sign_ins.new_link(mesh_id)
     await access.listen_at({address: mesh_id})
     link = f"http://{access.listeners.host(address)}/#link={secret}"
     response = WebLink(
-        mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=closed_for, unchecked=unchecked, changed=True
+        mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=blocked, unchecked=unchecked, changed=True
     )
     return json(response, 201)
 

@@ -1,6 +1,6 @@
-"""Translates command lines of smegmesh's predecessor into the current syntax.
+"""Translates command lines of smegd, the program that smegmesh replaces, into the current syntax.
 
-The predecessor took options where smeg-cli takes positional arguments: `query-mesh -m MESH -q QUERY` is now
+smegd took options where smeg-cli takes positional arguments: `query-mesh -m MESH -q QUERY` is now
 `query-mesh MESH QUERY`. An option without an equivalent gives an error with advice. No help text lists these forms.
 """
 

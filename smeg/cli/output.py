@@ -25,8 +25,7 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import readable
 from smeg.text_decoding import without_shaping
 
-_GAP = 2
-"""Spaces between two columns."""
+_GAP = 2  # Spaces between two columns.
 NO_WRAP_COLUMN = "ADDRESS"
 """The column that is never wrapped, because users copy its cells."""
 _MAX_WRAPPED_ROWS = 200
@@ -72,9 +71,9 @@ def coloured(text: str, colour: str, err: bool = False) -> str:
     return click.style(text, fg=colour) if uses_colour(sys.stderr if err else sys.stdout) else text
 
 
-def print_message(text: str, lead: str = "", err: bool = False) -> None:
-    """Print the prefix `lead` and `text`, word-wrapped on a terminal."""
-    click.echo(wrapped(text, sys.stderr if err else sys.stdout, lead), err=err)
+def print_message(text: str, prefix: str = "", err: bool = False) -> None:
+    """Print `prefix` and `text`, word-wrapped on a terminal."""
+    click.echo(wrapped(text, sys.stderr if err else sys.stdout, prefix), err=err)
 
 
 def confirm(question: str, *, abort: bool = False, default: bool = False) -> bool:
@@ -177,14 +176,14 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
 
 
 def show_truncated_table(
-    columns: Sequence[str], rows: Iterable[Sequence[str]], steps: Iterable[tuple[str, int]]
+    columns: Sequence[str], rows: Iterable[Sequence[str]], truncations: Iterable[tuple[str, int]]
 ) -> None:
-    """Print a table with one terminal line per row. `steps` are applied in order until the table fits: each
+    """Print a table with one terminal line per row. `truncations` are applied in order until the table fits: each
     `(column, min_width)` truncates that column, or drops it if `min_width` is 0. Cells of the first column keep their
     last characters, which often tell names apart."""
     cells = [[sanitise(cell) for cell in row] for row in rows]
     widths, limit = dict(zip(columns, _widths(columns, cells), strict=True)), terminal_width()
-    for column, min_width in steps:
+    for column, min_width in truncations:
         excess = _total_width(list(widths.values())) - limit
         if excess > 0 and min_width == 0:
             del widths[column]
@@ -196,11 +195,11 @@ def show_truncated_table(
 
 
 def _truncate(text: str, width: int, keeps_end: bool) -> str:
-    if _length(text) <= width:
+    if _display_width(text) <= width:
         return text
     end = text[len(text) - width // 3 :] if keeps_end else ""
     start = text[:width]
-    while start and _length(f"{start}…{end}") > width:
+    while start and _display_width(f"{start}…{end}") > width:
         start = start[:-1]
     return f"{start}…{end}"
 
@@ -212,13 +211,13 @@ def terminal_width() -> int:
     return get_terminal_size().columns
 
 
-def _length(text: str) -> int:
+def _display_width(text: str) -> int:
     """The width of `text` in terminal cells, where some characters take two and others none."""
     return len(text) if text.isascii() or not sys.stdout.isatty() else width_on_terminal(text)
 
 
 def _widths(columns: Sequence[str], cells: list[list[str]]) -> list[int]:
-    return [max(map(_length, texts)) for texts in zip(columns, *cells, strict=True)]
+    return [max(map(_display_width, texts)) for texts in zip(columns, *cells, strict=True)]
 
 
 def _total_width(widths: Sequence[int]) -> int:
@@ -230,7 +229,7 @@ def _print_aligned(columns: Sequence[str], cells: list[list[str]]) -> None:
 
     def line(row: Sequence[str]) -> str:
         padded = (
-            (_with_state_colour(cell) if has_colour else cell) + " " * (width - _length(cell) + _GAP)
+            (_with_state_colour(cell) if has_colour else cell) + " " * (width - _display_width(cell) + _GAP)
             for cell, width in zip(row, widths, strict=True)
         )
         return "".join(padded).rstrip()

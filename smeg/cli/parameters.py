@@ -29,9 +29,9 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 FILE = click.Path(path_type=Path)
 _COMPLETION_TIMEOUT_SECONDS = 1.0
 _MAX_COMPLETIONS = 200
-_MIN_ID_TYPED = 4
+_MIN_ID_PREFIX = 4
 """During completion, a shorter word is not treated as the prefix of a mesh id."""
-_TYPED = click.core.ParameterSource.COMMANDLINE
+_FROM_COMMAND_LINE = click.core.ParameterSource.COMMANDLINE
 
 
 def config_option(command: _F) -> _F:
@@ -51,7 +51,6 @@ def output_option(text: str) -> Callable[[_F], _F]:
 
 
 def one_of(words: Sequence[str]) -> click.Choice[str]:
-    """One of these words, in upper or lower case."""
     return click.Choice(words, case_sensitive=False)
 
 
@@ -133,9 +132,8 @@ def _token_ids(context: click.Context) -> list[str]:
     from smeg.steps.inviting import fetch_tokens
 
     ask = partial(_ask_for_completion, context)
-    return [
-        row["id"] for mesh in _chosen_meshes(context) for row in fetch_tokens(ask, mesh, everything=False)["tokens"]
-    ]
+    token_lists = (fetch_tokens(ask, mesh, everything=False) for mesh in _chosen_meshes(context))
+    return [row["id"] for each in token_lists for row in each["tokens"]]
 
 
 def _known_meshes(context: click.Context) -> list[MeshRow]:
@@ -190,14 +188,14 @@ class MeshArgument(click.Argument):
         if self.type is not MESH or not values or not isinstance(word := values[0], str):
             return False
         return not any(
-            word == mesh["name"] or (len(word) >= _MIN_ID_TYPED and mesh.get("id", "").startswith(word))
+            word == mesh["name"] or (len(word) >= _MIN_ID_PREFIX and mesh.get("id", "").startswith(word))
             for mesh in _known_meshes(ctx)
         )
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[click.shell_completion.CompletionItem]:
         """If MESH was omitted, or this node has only one mesh, complete the next argument instead."""
         later = _arguments(ctx)[1:] if self.type is MESH else []
-        missing = [each for each in later if ctx.get_parameter_source(str(each.name)) is not _TYPED]
+        missing = [each for each in later if ctx.get_parameter_source(str(each.name)) is not _FROM_COMMAND_LINE]
         if len(missing) < len(later):
             return missing[0].shell_complete(ctx, incomplete) if missing else []
         if missing and len(_known_meshes(ctx)) <= 1 and (items := missing[0].shell_complete(ctx, incomplete)):
@@ -220,9 +218,9 @@ def mesh_argument(command: _F) -> _F:
     return cast("_F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
 
 
-def only_mesh(settings: DaemonClient) -> str:
+def only_mesh(daemon: DaemonClient) -> str:
     """The name of this node's only mesh. Raises `UsageError`, `LocalError`."""
-    meshes = settings.ask(LIST_MESHES({})).get("meshes", [])
+    meshes = daemon.ask(LIST_MESHES({})).get("meshes", [])
     names = [str(mesh.get("name")) for mesh in meshes]
     if len(names) == 1:
         return names[0]
@@ -233,16 +231,16 @@ def only_mesh(settings: DaemonClient) -> str:
             for name, mesh in zip(names, meshes, strict=True)
         )
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
-    if reason := eviction_message(settings):
+    if reason := eviction_message(daemon):
         hint = "ask an admin for a code to join again"
         raise LocalError("unknown-mesh", f"this node is not in a mesh: {reason}", hint)
     hint = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
     raise LocalError("unknown-mesh", "this node is not in a mesh", hint)
 
 
-def eviction_message(settings: DaemonClient) -> str | None:
+def eviction_message(daemon: DaemonClient) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
-    problems = settings.ask(STATUS({})).get("problems", [])
+    problems = daemon.ask(STATUS({})).get("problems", [])
     return next(
         (str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED_BY_RESTORE.code)),
         None,

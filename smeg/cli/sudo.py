@@ -13,7 +13,7 @@ _IN_BACKTICKS = re.compile(r"`([^`\n]+)`")
 _PERMISSIONS_HINT = re.compile(r"ch(mod|own) ([0-9]+|go-w|root) .+")
 """The hint for wrong file permissions is a bare command without backticks, because scripts may execute it verbatim."""
 _SHELL_OPERATOR = re.compile(r"( && | \|\|? )")
-_NEED_ROOT = {
+_ROOT_EXECUTABLES = {
     "apt", "chmod", "chown", "date", "firewall-cmd", "install", "ip", "ip6tables", "ip6tables-legacy", "iptables",
     "iptables-legacy", "journalctl", "mkdir", "modprobe", "mv", "nft", "rm", "ss", "sysctl", "systemctl",
     "timedatectl", "ufw",
@@ -25,27 +25,26 @@ _ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli down", "smeg-cli service")
 
 def with_sudo(command: str) -> str:
     """The command with `sudo` where this user needs it. It may be several commands, joined by `&&`, `||` or `|`."""
-    return "".join(
-        ("sudo " if _needs_sudo(part) else "") + part.removeprefix("sudo ") for part in _SHELL_OPERATOR.split(command)
-    )
+    parts = _SHELL_OPERATOR.split(command)
+    return "".join(("sudo " if _needs_sudo(part) else "") + part.removeprefix("sudo ") for part in parts)
 
 
 def with_sudo_in_text(text: str) -> str:
     """Apply `with_sudo` to every command in a message."""
     if _PERMISSIONS_HINT.fullmatch(text):
         return with_sudo(text)
-    return _IN_BACKTICKS.sub(lambda found: f"`{with_sudo(found[1])}`", text)
+    return _IN_BACKTICKS.sub(lambda match: f"`{with_sudo(match[1])}`", text)
 
 
 def _needs_sudo(command: str) -> bool:
     is_root = os.geteuid() == 0
-    by_sudo = "SUDO_USER" in os.environ
-    if is_root and not by_sudo:
+    is_under_sudo = "SUDO_USER" in os.environ
+    if is_root and not is_under_sudo:
         # sudo may not be installed.
         return False
     program, _, arguments = command.partition(" ")
     if not arguments:
         # A single word in backticks is a name, such as a configuration key, and not a command.
         return False
-    ran_with_sudo = program == "smeg-cli" and by_sudo and is_root
-    return ran_with_sudo or program in {"sudo", *_NEED_ROOT} or command.startswith(_ROOT_ONLY_COMMANDS)
+    ran_with_sudo = program == "smeg-cli" and is_under_sudo and is_root
+    return ran_with_sudo or program in {"sudo", *_ROOT_EXECUTABLES} or command.startswith(_ROOT_ONLY_COMMANDS)

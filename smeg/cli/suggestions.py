@@ -104,4 +104,4 @@ def advice_for(words: Sequence[str]) -> str | None:
 
 
 def _lookup(table: Mapping[str, str], typed: str) -> list[str]:
-    return [meant for meant, tried in table.items() if typed in tried.split(", ")]
+    return [suggestion for suggestion, inputs in table.items() if typed in inputs.split(", ")]

@@ -18,22 +18,22 @@ _WORD = re.compile(r"( *)((?:(?:^|(?<=: ))(?:sudo |smeg-cli |ch(?:mod|own) )[^`]
 """Matches the spaces before a word, and the word. A whole command counts as one word."""
 
 
-def wrapped(text: str, stream: TextIO, lead: str = "") -> str:
-    """The prefix `lead` and `text`, wrapped for `stream`. Continuation lines are indented by the width of `lead`."""
-    width = _width_of(stream)
-    return lead + text if width is None else wrap(text, width, lead)
+def wrapped(text: str, stream: TextIO, prefix: str = "") -> str:
+    """`prefix` and `text`, wrapped for `stream`. Continuation lines are indented by the width of `prefix`."""
+    width = _terminal_width(stream)
+    return prefix + text if width is None else wrap(text, width, prefix)
 
 
-def wrap(text: str, width: int, lead: str = "") -> str:
-    """Only the first line of `text` gets the prefix `lead`. Both may contain ANSI colour codes."""
+def wrap(text: str, width: int, prefix: str = "") -> str:
+    """Only the first line of `text` gets `prefix`. Both may contain ANSI colour codes."""
     first, *others = text.split("\n")
-    return "\n".join([_wrap_line(first, width, lead), *(_wrap_line(line, width, "") for line in others)])
+    return "\n".join([_wrap_line(first, width, prefix), *(_wrap_line(line, width, "") for line in others)])
 
 
-def _wrap_line(text: str, width: int, lead: str) -> str:
+def _wrap_line(text: str, width: int, prefix: str) -> str:
     if text.startswith(" "):
-        return lead + text
-    lines, indent = [lead], width_on_terminal(lead)
+        return prefix + text
+    lines, indent = [prefix], width_on_terminal(prefix)
     for gap, word in _WORD.findall(text):
         # Do not break right after the prefix if the word is too long for any line.
         if width_on_terminal(lines[-1] + gap + word) <= width or (not gap and width_on_terminal(word) > width):
@@ -55,7 +55,7 @@ def width_on_terminal(text: str) -> int:
     return cell_len(text)
 
 
-def _width_of(stream: TextIO) -> int | None:
+def _terminal_width(stream: TextIO) -> int | None:
     """None unless the stream is a terminal that knows its size. A serial console may not."""
     with suppress(OSError, ValueError):
         if stream.isatty():

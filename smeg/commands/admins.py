@@ -1,6 +1,7 @@
 """Declares the commands for admins, the root key (which certifies admins), member permissions and the audit log.
 
-A "document" is a signed entry in the mesh's replicated state, such as a certificate or an eviction.
+A "document" is a signed entry in the mesh's replicated state, such as a certificate or an eviction. The removal of an
+admin lists that admin's documents that stay valid. Admins also sign lists of the audit log's entries, to expose gaps.
 """
 
 from typing import Annotated, NotRequired, TypedDict
@@ -52,7 +53,7 @@ class AddedAdmin(Changed):
 ADMIN_ADD = Command(
     "admin-add", MemberArguments, AddedAdmin,
     "Make a member an admin, who can invite and evict. Needs the root key on this node.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/admins", "add_admin", 201),
+    actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/admins", "add_admin", 201),
 )  # fmt: skip
 
 
@@ -75,7 +76,7 @@ class RemovedAdmin(Changed):
 
 ADMIN_REMOVE = Command(
     "admin-remove", RemoveAdminRequest, RemovedAdmin, "Revoke the permissions of an admin. The node stays a member.",
-    actor="mesh", effect="changes", requires=("documents",),
+    actor="mesh", effect="update", requires=("documents",),
     http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
 )  # fmt: skip
 
@@ -91,15 +92,15 @@ class RootKeyMoved(Changed):
 
 
 ROOT_USE = Command(
-    "root-use", UseRootRequest, RootKeyMoved, "Save the root key on this node.", actor="mesh", effect="changes"
+    "root-use", UseRootRequest, RootKeyMoved, "Save the root key on this node.", actor="mesh", effect="update"
 )
 ROOT_FORGET = Command(
     "root-forget", InMesh, RootKeyMoved,
     "Delete the root key from this node. It must have been exported before, with `smeg-cli root export`.",
-    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/root-key", "forget_root"),
+    actor="mesh", effect="update", http=Http("DELETE /meshes/{mesh}/root-key", "forget_root"),
 )  # fmt: skip
 ROOT_EXPORTED = Command(
-    "root-exported", InMesh, Changed, "Record that the root key has been exported.", actor="node", effect="changes"
+    "root-exported", InMesh, Changed, "Record that the root key has been exported.", actor="node", effect="update"
 )
 
 
@@ -131,7 +132,7 @@ class NodePermissions(NodeName, MemberPermissions, Changed):
 
 GRANT = Command(
     "grant", GrantRequest, NodePermissions, "Grant permissions or tags to a member, or with `revoke` remove them.",
-    actor="mesh", effect="changes", requires=("documents",),
+    actor="mesh", effect="update", requires=("documents",),
 )  # fmt: skip
 
 

@@ -26,9 +26,9 @@ from smeg.commands import (
 from smeg.commands.declaration import Command
 from smeg.errors import LocalError
 
-_TOPICS = (node, meshes, members, details, invitations, admins, profile, devices, routes, exits, shares, names, rules)
+_MODULES = (node, meshes, members, details, invitations, admins, profile, devices, routes, exits, shares, names, rules)
 COMMANDS: tuple[Command[Any, Any], ...] = tuple(
-    each for topic in _TOPICS for each in vars(topic).values() if isinstance(each, Command)
+    each for module in _MODULES for each in vars(module).values() if isinstance(each, Command)
 )
 READ_ONLY_COMMANDS = frozenset(each.name for each in COMMANDS if each.access == "viewers")
 """The names of the commands for users with read-only access."""
@@ -37,9 +37,8 @@ READ_ONLY_COMMANDS = frozenset(each.name for each in COMMANDS if each.access == 
 def find(name: str, arguments: Mapping[str, object]) -> Command[Any, Any]:
     """The command for a request; if several share the name, the one whose `selected_by` arguments are present. Raises
     `LocalError` (`unknown-command`)."""
-    matches = [
-        each for each in COMMANDS if each.name == name and (not each.selected_by or arguments.keys() & each.selected_by)
-    ]
+    same_name = (each for each in COMMANDS if each.name == name)
+    matches = [each for each in same_name if not each.selected_by or arguments.keys() & each.selected_by]
     if not matches:
         raise LocalError("unknown-command", f"smeg-node does not know the command {name!r}")
     return max(matches, key=lambda each: len(each.selected_by))

@@ -20,9 +20,9 @@ class Field(NamedTuple):
 
 
 @cache
-def fields_of(typed: type) -> Mapping[str, Field]:
+def fields_of(typed_dict: type) -> Mapping[str, Field]:
     """The fields of a `TypedDict`, with `NotRequired` unwrapped."""
-    hints = get_type_hints(typed, include_extras=True)
+    hints = get_type_hints(typed_dict, include_extras=True)
     return {
         name: Field(get_args(hint)[0], False) if get_origin(hint) is NotRequired else Field(hint, True)
         for name, hint in hints.items()
@@ -30,9 +30,9 @@ def fields_of(typed: type) -> Mapping[str, Field]:
 
 
 def constraints_of(hint: Any) -> Constraints:
-    """The `Constraints` annotation of a type or of an optional type. Without one, a `Constraints` with no limits."""
-    annotated = (each for each in (hint, *get_args(hint)) if get_origin(each) is Annotated)
-    return next((get_args(each)[1] for each in annotated if get_origin(hint) is not list), Constraints())
+    """The `Constraints` of a type or of an optional type, by default none. Those of a list's items do not count."""
+    candidates = () if get_origin(hint) is list else (hint, *get_args(hint))
+    return next((get_args(each)[1] for each in candidates if get_origin(each) is Annotated), Constraints())
 
 
 def choices_of(hint: Any) -> list[str]:
@@ -42,13 +42,13 @@ def choices_of(hint: Any) -> list[str]:
     return [word for inner in get_args(hint) for word in choices_of(inner)]
 
 
-def range_error(value: Constraints, number: float) -> str:
+def range_error(limits: Constraints, number: float) -> str:
     """A phrase such as "is less than 1" if `number` is out of range, otherwise an empty string."""
-    as_text = duration_text if value.notation == "duration" else str
-    if value.low is not None and number < value.low:
-        return f"is less than {as_text(value.low)}"
-    if value.high is not None and number > value.high:
-        return f"is more than {as_text(value.high)}"
+    as_text = duration_text if limits.format == "duration" else str
+    if limits.low is not None and number < limits.low:
+        return f"is less than {as_text(limits.low)}"
+    if limits.high is not None and number > limits.high:
+        return f"is more than {as_text(limits.high)}"
     return ""
 
 

@@ -19,13 +19,13 @@ ActorName = Literal["control", "node", "host", "mesh", "membership", "paths"]
 - `mesh` signs and stores changes to a mesh (`smeg/local/command_handlers.py`).
 - `membership` and `paths` handle a few commands in their own state machines.
 """
-Effect = Literal["shows", "changes", "makes"]
-"""`shows` is read-only, and `changes` is idempotent. `makes` is not: each call creates something new, such as a token.
-The responses of the last two have the field `changed`."""
+Effect = Literal["read", "update", "create"]
+"""An `update` is idempotent. A `create` is not: each call creates something new, such as a token. The responses of both
+have the field `changed`."""
 Prerequisite = Literal["members", "interface", "documents"]
-"""After the daemon starts, a command waits until the `members` are loaded, or until the `interface` has reported its
-state. With `documents`, it is refused while the node is still syncing the mesh's signed documents (its replicated
-state), because it could lock out members that are not known yet, or build on an outdated setting."""
+"""What a command needs after the daemon's start. It waits until the `members` are loaded, or until the `interface` has
+reported its state. A command that needs the `documents` (the mesh's replicated state) is refused during the initial
+sync, because it could lock out members that are not known yet, or build on an outdated setting."""
 
 
 class Http:
@@ -54,7 +54,7 @@ class Command(Generic[A, R]):
         summary: str,
         *,
         actor: ActorName,
-        effect: Effect = "shows",
+        effect: Effect = "read",
         access: Literal["operators", "viewers"] = "operators",
         requires: tuple[Prerequisite, ...] = (),
         timeout_seconds: float = 0.0,
@@ -80,8 +80,8 @@ class Command(Generic[A, R]):
 
     def __call__(self, arguments: A) -> Call[R]:
         # Omit None, because older daemons reject null for some optional arguments.
-        given = {name: value for name, value in arguments.items() if value is not None}
-        return Call(self.name, given, self.timeout_seconds, self.complete)
+        non_null = {name: value for name, value in arguments.items() if value is not None}
+        return Call(self.name, non_null, self.timeout_seconds, self.complete)
 
 
 class Call(Generic[R]):

@@ -1,7 +1,7 @@
 """Declares the commands that manage devices: plain WireGuard clients, such as phones, that connect through one peer.
 
 A device's "file" is its wg-quick configuration. An optional second file connects to a backup peer (`spare` in the
-JSON). `add-static` is the older way to add a device, without DNS names or an IPv4 address of its own.
+JSON). "Static" is the older word for a device: `add-static` adds one without DNS names or its own IPv4 address.
 """
 
 from typing import Annotated, NotRequired, TypedDict
@@ -16,7 +16,7 @@ MAX_DEVICE_LIFETIME = 10 * 365 * 24 * 3600
 
 
 class DeviceArguments(InMesh):
-    name: Annotated[str, Constraints("label", example="phone")]
+    name: Annotated[str, Constraints("dns label", example="phone")]
 
 
 class ExpiringDeviceArguments(DeviceArguments):
@@ -49,11 +49,11 @@ class AddedDevice(Changed):
     """The endpoints of this node."""
     spare: NotRequired[BackupPeer]
     remarks: list[str]
-    """Always empty. The command line of release 4 reads this field."""
+    """Always empty. The command line of release 1.3 reads this field."""
 
 
 ADD_STATIC = Command(
-    "add-static", AddStaticRequest, AddedDevice, "Let a device connect to this node.", actor="mesh", effect="makes"
+    "add-static", AddStaticRequest, AddedDevice, "Let a device connect to this node.", actor="mesh", effect="create"
 )
 
 
@@ -77,7 +77,7 @@ class ConfigFileOptions(TypedDict):
 
 
 class DeviceOptions(InMesh, ConfigFileOptions):
-    name: Annotated[str, Constraints("typed label", example="phone")]
+    name: Annotated[str, Constraints("dns label as typed", example="phone")]
     expires: NotRequired[Annotated[int, Constraints("duration", 1, MAX_DEVICE_LIFETIME, example=2592000)] | None]
     """How long the device may connect. Default: until it is removed."""
     exit: NotRequired[bool]
@@ -105,7 +105,7 @@ class AddDeviceRequest(DeviceOptions):
 
 ADD_DEVICE = Command(
     "add-device", AddDeviceRequest, AddedDevice, "Let a device connect to this node, with names and an IPv4 address.",
-    actor="mesh", effect="makes", requires=("documents",),
+    actor="mesh", effect="create", requires=("documents",),
 )  # fmt: skip
 
 
@@ -116,11 +116,11 @@ class RenewDeviceRequest(AddDeviceRequest):
 
 RENEW_DEVICE = Command(
     "renew-device", RenewDeviceRequest, AddedDevice, "Replace the key and the file of a device of this node.",
-    actor="mesh", effect="makes", requires=("documents",),
+    actor="mesh", effect="create", requires=("documents",),
 )  # fmt: skip
 
 
-class PeerHost(TypedDict):
+class PeerHost(TypedDict):  # The network settings of the peer's host.
     addresses: list[str]
     """The host's addresses outside the meshes."""
     routed: list[str]
@@ -165,7 +165,7 @@ class PreparedDevice(TypedDict):
     exit: bool
     """For a renewal: whether the current file routes all traffic to the peer (full tunnel)."""
     namesakes: list[str]
-    """Descriptions of the members, and of other peers' devices, that already have this name."""
+    """Name conflicts: descriptions of the members, and of other peers' devices, that already have this name."""
     warnings: list[str]
 
 
@@ -186,11 +186,11 @@ class DeletedDevice(Changed):
 
 DELETE_DEVICE = Command(
     "delete-static", DeleteDeviceRequest, DeletedDevice, "Remove a device that this node has added.",
-    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
+    actor="mesh", effect="update", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
 )  # fmt: skip
 
 
-class SwitchedDevice(Changed):
+class SwitchedDevice(Changed):  # A device that was disabled or enabled.
     name: str
     spare: str | None
     """The name of the device's spare peer, which applies the change as soon as it hears of it."""
@@ -199,11 +199,11 @@ class SwitchedDevice(Changed):
 DISABLE_DEVICE = Command(
     "disable-device", DeviceArguments, SwitchedDevice,
     "Suspend a device of this node. It keeps its name and its addresses.",
-    actor="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/devices/{name}/disabled"),
+    actor="mesh", effect="update", http=Http("PUT /meshes/{mesh}/devices/{name}/disabled"),
 )  # fmt: skip
 ENABLE_DEVICE = Command(
     "enable-device", DeviceArguments, SwitchedDevice, "Let a disabled device connect again, with the file that it has.",
-    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}/disabled"),
+    actor="mesh", effect="update", http=Http("DELETE /meshes/{mesh}/devices/{name}/disabled"),
 )  # fmt: skip
 
 

@@ -11,7 +11,7 @@ ADVERTISE_TIMEOUT_SECONDS = 45.0
 Pause = Annotated[int, Constraints("duration", 1, LONGEST_PAUSE)]
 
 
-class Advertiser(NodeName):
+class Advertiser(NodeName):  # A member that advertises a route.
     mesh: str
     state: str
     """The state of the member: `alive`, `pruned`, `unknown`, or `self` for this node."""
@@ -25,14 +25,14 @@ class ExitRow(Advertiser):
     """The ids of the other exit nodes to which this one may forward traffic."""
 
 
-class WithheldExit(Advertiser):
+class WithheldExit(Advertiser):  # An exit node that has withdrawn its default route.
     reason: str
     """The reason that the member gives for not being an exit node at the moment."""
     uses: list[str]
     """The ids of the exit nodes to which the member would forward traffic."""
 
 
-class MeshOfExit(MeshName):
+class MeshOfExit(MeshName):  # A mesh, with this node's permission in it.
     may_offer: bool
     """Whether this node may be an exit node in the mesh."""
 
@@ -79,13 +79,13 @@ class UseExitRequest(ExitOptions):
 
 EXIT_USE = Command(
     "exit", UseExitRequest, Changed, "Send the internet traffic of this host through an exit node, or directly.",
-    actor="host", effect="changes",
+    actor="host", effect="update",
 )  # fmt: skip
 
 PauseExitRequest = TypedDict("PauseExitRequest", {"use": Literal[False], "for": Pause})
 EXIT_PAUSE = Command(
     "exit", PauseExitRequest, Changed, "Pause the use of the exit node, so that traffic leaves directly.",
-    actor="host", effect="makes", selected_by=("for",),
+    actor="host", effect="create", selected_by=("for",),
 )  # fmt: skip
 
 
@@ -95,7 +95,7 @@ class AdvertiseExitRequest(TypedDict):
 
 EXIT_OFFER = Command(
     "exit", AdvertiseExitRequest, Changed, "Be an exit node for the other members, or stop being one.",
-    actor="host", effect="changes", selected_by=("offer",), timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
+    actor="host", effect="update", selected_by=("offer",), timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 

@@ -46,7 +46,7 @@ class NewToken(Changed):
 INVITE = Command(
     "invite", InviteRequest, NewToken,
     "Create a token with which others can join. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="makes",
+    actor="mesh", effect="create",
 )  # fmt: skip
 
 TokenState = Literal["valid", "expired", "cancelled", "used up"]
@@ -78,7 +78,7 @@ LIST_TOKENS = Command(
 
 
 class CancelTokenRequest(InMesh):
-    token: Annotated[str, Constraints("name", example="mfrggzdfmztw")]
+    token: Annotated[str, Constraints("name or id", example="mfrggzdfmztw")]
     """The id of the token, as the list of tokens shows it."""
 
 
@@ -90,5 +90,5 @@ class CancelledToken(Changed):
 
 CANCEL_TOKEN = Command(
     "cancel-token", CancelTokenRequest, CancelledToken, "Cancel a token. Nodes that have joined with it stay.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("DELETE /meshes/{mesh}/tokens/{token}"),
+    actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/tokens/{token}"),
 )  # fmt: skip

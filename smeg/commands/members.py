@@ -1,6 +1,7 @@
 """Declares the commands that list, evict and forget members, and that rotate this node's WireGuard key.
 
-Eviction bans a member, whereas a forgotten member may join again. A device's "file" is its wg-quick configuration.
+Eviction bans a member, whereas a forgotten member may join again. A device's "file" is its wg-quick configuration,
+and its `spare` is a backup peer. Field docstrings are the text of the OpenAPI document, in which release 3 means 1.2.
 """
 
 from typing import Annotated, Literal, NotRequired, TypedDict
@@ -139,7 +140,7 @@ class MemberRow(NodeName, DnsName, MemberProfile, Traffic, PathFields, Advertise
     """The permissions that the member's certificate gives it."""
 
 
-class ChosenOptions(TypedDict):
+class ChosenOptions(TypedDict):  # What the user specified for a device's file.
     networks: list[str]
     """The value of `device add --networks`. It is empty if the option was not given."""
     endpoint: str
@@ -251,7 +252,7 @@ class EvictRequest(InMesh):
     """Also evict the members that the evicted node has admitted, directly or through others."""
 
 
-class Guest(NodeName):
+class Guest(NodeName):  # A member that the evicted node had admitted.
     stays: bool
     """Whether this node, which the evicted node had admitted, is still a member."""
 
@@ -275,7 +276,7 @@ class Evicted(Changed):
 EVICT = Command(
     "evict", EvictRequest, Evicted,
     "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
+    actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
 )  # fmt: skip
 
 
@@ -301,7 +302,7 @@ class Forgotten(Changed):
 FORGET = Command(
     "forget", ForgetRequest, Forgotten,
     "Remove offline members, without revoking their tokens. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
+    actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
 )  # fmt: skip
 
 
@@ -350,5 +351,5 @@ class Rotated(Changed):
 ROTATE_KEY = Command(
     "rotate-key", RotateKeyRequest, Rotated,
     "Replace this node's WireGuard key and address, as soon as an admin has signed the new key.",
-    actor="mesh", effect="makes", http=Http("POST /meshes/{mesh}/keys", status=202),
+    actor="mesh", effect="create", http=Http("POST /meshes/{mesh}/keys", status=202),
 )  # fmt: skip

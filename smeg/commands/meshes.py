@@ -36,7 +36,7 @@ class MeshRow(MeshName, DnsName):
     leader_name: str
     admins: list[str]
     """The names of the admins that are online, or of all admins if none is."""
-    epoch: int
+    epoch: int  # The number of the leader's latest roll call.
     rules_trial_until: int | None
     """If new rules are on trial: when they are rolled back, in seconds since 1970."""
     state: str
@@ -56,7 +56,7 @@ class NewMeshRequest(TypedDict):
     name: str
 
 
-class OtherTags(TypedDict):
+class OtherTags(TypedDict):  # A mismatch between the tags of a token and those of the member that presents it.
     node: str
     """The id of this node."""
     member: list[str]
@@ -76,7 +76,7 @@ class JoinedMesh(Changed):
 
 NEW_MESH = Command(
     "new-mesh", NewMeshRequest, JoinedMesh, "Create a mesh. This node becomes its first member and has its admin key.",
-    actor="node", effect="makes",
+    actor="node", effect="create",
 )  # fmt: skip
 
 
@@ -89,7 +89,7 @@ class JoinMeshRequest(TypedDict):
 JOIN_MESH = Command(
     "join-mesh", JoinMeshRequest, JoinedMesh,
     "Join a mesh. Answers when this node is a member, or with the reason why not.",
-    actor="node", effect="changes", timeout_seconds=60.0,
+    actor="node", effect="update", timeout_seconds=60.0,
 )  # fmt: skip
 
 
@@ -102,7 +102,7 @@ class LeftMesh(Changed):
 LEAVE_MESH = Command(
     "leave-mesh", InMesh, LeftMesh,
     "Leave a mesh, and remove its interface and keys from this node. Root and admin keys stay on disk.",
-    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}"),
+    actor="mesh", effect="update", http=Http("DELETE /meshes/{mesh}"),
 )  # fmt: skip
 
 
@@ -119,7 +119,7 @@ ACCEPT_LOSS = Command(
     "accept-loss", InMesh, AcceptedLoss,
     "Continue without the documents that this node's database has lost. This node then refuses all older tokens, and "
     "evicted machines can return.",
-    actor="membership", effect="changes", http=Http("POST /meshes/{mesh}/accept-loss"),
+    actor="membership", effect="update", http=Http("POST /meshes/{mesh}/accept-loss"),
 )  # fmt: skip
 
 

@@ -70,9 +70,9 @@ class DomainArguments(TypedDict):
 
 
 class TargetArguments(InMesh):
-    target: Annotated[str, Constraints("name", example="web")]
+    target: Annotated[str, Constraints("name or id", example="web")]
     """A member, or the IPv4 address of a machine in a shared subnet. A DNS server may end in `:PORT`."""
-    site: NotRequired[Annotated[str, Constraints("label", example="office")] | None]
+    site: NotRequired[Annotated[str, Constraints("dns label", example="office")] | None]
     """The site of the target machine. It is needed if several sites have the same address. For a DNS server that is
     a member, it is the site whose addresses are in the answers."""
     replace: NotRequired[bool]
@@ -84,7 +84,7 @@ class AddRecordRequest(RecordArguments, TargetArguments):
 
 
 class ForwardDomainRequest(DomainArguments, TargetArguments):
-    second: NotRequired[Annotated[str, Constraints("name", example="192.168.1.2")] | None]
+    second: NotRequired[Annotated[str, Constraints("name or id", example="192.168.1.2")] | None]
     """A second DNS server, which is asked if the first does not answer."""
 
 
@@ -104,17 +104,17 @@ class ChangedName(Changed):
 ADD_NAME = Command(
     "add-name", AddRecordRequest, ChangedName,
     "Add a DNS record for a member, or an address in a shared subnet. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("PUT /meshes/{mesh}/names/{name}"),
+    actor="mesh", effect="update", requires=("documents",), http=Http("PUT /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 FORWARD_DOMAIN = Command(
     "forward-domain", ForwardDomainRequest, ChangedName,
     "Forward a domain to a DNS server in the mesh (split DNS). Needs the mesh's admin key on this node.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("PUT /meshes/{mesh}/forwarded-domains/{domain}"),
+    actor="mesh", effect="update", requires=("documents",), http=Http("PUT /meshes/{mesh}/forwarded-domains/{domain}"),
 )  # fmt: skip
 REMOVE_NAME = Command(
     "remove-name", RecordArguments, ChangedName,
     "Remove a DNS record or a split DNS domain. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
+    actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 
 
@@ -129,10 +129,10 @@ class ChangedDomain(Changed):
 ACCEPT_DOMAIN = Command(
     "accept-domain", AcceptDomainRequest, ChangedDomain,
     "Accept a mesh's DNS records in a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
-    actor="node", effect="changes", http=Http("PUT /meshes/{mesh}/accepted-domains/{domain}"),
+    actor="node", effect="update", http=Http("PUT /meshes/{mesh}/accepted-domains/{domain}"),
 )  # fmt: skip
 DECLINE_DOMAIN = Command(
     "decline-domain", DomainArguments, ChangedDomain,
     "Stop accepting a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
-    actor="node", effect="changes", http=Http("DELETE /accepted-domains/{domain}"),
+    actor="node", effect="update", http=Http("DELETE /accepted-domains/{domain}"),
 )  # fmt: skip

@@ -52,7 +52,7 @@ class ExitStatus(TypedDict):
     """When this node uses its exit node again after `exit off --for`, in seconds since 1970."""
 
 
-class OwnOffer(TypedDict):
+class OwnOffer(TypedDict):  # A route that this node is set to advertise.
     network: str
     """A network that this node is set to share. `::/0` means that the node is set to be an exit node."""
     active: bool
@@ -149,12 +149,12 @@ class Reloaded(TypedDict):
 
 RELOAD = Command(
     "reload", NoArguments, Reloaded, "Have the daemon read its configuration file again, without dropping a tunnel.",
-    actor="node", effect="changes", http=Http("POST /reload"),
+    actor="node", effect="update", http=Http("POST /reload"),
 )  # fmt: skip
 
 
 class RenameRequest(TypedDict):
-    name: Annotated[str, Constraints("label", example="berlin")]
+    name: Annotated[str, Constraints("dns label", example="berlin")]
 
 
 class Renamed(Changed):
@@ -167,7 +167,7 @@ class Renamed(Changed):
 RENAME = Command(
     "rename", RenameRequest, Renamed,
     "Give this node another name in all its meshes. The name applies until `name` in the configuration is changed.",
-    actor="host", effect="changes", requires=("members",), http=Http("PUT /name"),
+    actor="host", effect="update", requires=("members",), http=Http("PUT /name"),
 )  # fmt: skip
 
 
@@ -180,7 +180,7 @@ class Archive(Changed):
 
 BACKUP = Command(
     "backup", NoArguments, Archive, "Write the state folder into an archive.",
-    actor="node", effect="makes", timeout_seconds=60.0,
+    actor="node", effect="create", timeout_seconds=60.0,
 )  # fmt: skip
 
 
@@ -190,5 +190,5 @@ class BackupWrittenRequest(TypedDict):
 
 BACKUP_WRITTEN = Command(
     "backup-written", BackupWrittenRequest, Changed, "Record that the keys of these meshes are in a backup.",
-    actor="node", effect="changes",
+    actor="node", effect="update",
 )  # fmt: skip

@@ -6,7 +6,7 @@ from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberProfile
 from smeg.commands.values import Changed, Constraints, InMesh
 
-ServiceName = Annotated[str, Constraints("service", example="http")]
+ServiceName = Annotated[str, Constraints("service name", example="http")]
 ServiceProtocol = Literal["tcp", "udp"]
 
 
@@ -27,7 +27,7 @@ class ChangedAlias(ChangedProfile):
 PUT_ALIAS = Command(
     "put-alias", AliasRequest, ChangedAlias,
     "Give this node a second name. An alias that another member has is rejected.",
-    actor="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/alias"),
+    actor="mesh", effect="update", http=Http("PUT /meshes/{mesh}/alias"),
 )  # fmt: skip
 
 
@@ -38,7 +38,7 @@ class DescriptionRequest(InMesh):
 
 PUT_DESCRIPTION = Command(
     "put-description", DescriptionRequest, ChangedProfile, "Describe this node to the members.",
-    actor="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/description"),
+    actor="mesh", effect="update", http=Http("PUT /meshes/{mesh}/description"),
 )  # fmt: skip
 
 
@@ -47,7 +47,7 @@ class OwnService(TypedDict):
     port: Annotated[int, Constraints(low=1, high=65535, example=443)]
     protocol: NotRequired[ServiceProtocol]
     """The protocol of the service. Default: `tcp`."""
-    text: NotRequired[Annotated[list[str], Constraints("texts", example=["path=/"])]]
+    text: NotRequired[Annotated[list[str], Constraints("txt attributes", example=["path=/"])]]
     """The attributes of the service in DNS, each written as `key=value`."""
 
 
@@ -58,7 +58,7 @@ class SetServiceRequest(InMesh):
 SET_SERVICE = Command(
     "set-service", SetServiceRequest, ChangedProfile,
     "Announce a service of this node. An earlier announcement of it is replaced.",
-    actor="mesh", effect="changes",
+    actor="mesh", effect="update",
 )  # fmt: skip
 
 
@@ -70,5 +70,5 @@ class DeleteServiceRequest(InMesh):
 
 DELETE_SERVICE = Command(
     "delete-service", DeleteServiceRequest, ChangedProfile, "Withdraw a service of this node.",
-    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/services/{name}"),
+    actor="mesh", effect="update", http=Http("DELETE /meshes/{mesh}/services/{name}"),
 )  # fmt: skip

@@ -18,7 +18,7 @@ class RouteRow(TypedDict):
     bridges: list[str]  # The bridges along `path`.
     state: str
     """`chosen` if the route is in use; otherwise `standby`, `longer` or `waiting`."""
-    parts: list[str]
+    parts: list[str]  # Load-balancing buckets.
     """The parts of the prefix for which this node uses the route."""
     rule: str
     """The reason for the state, in words. It has nothing to do with the rules of the mesh."""

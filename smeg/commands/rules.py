@@ -66,7 +66,7 @@ RULES = Command(
 
 
 class RulesText(InMesh):
-    text: Annotated[str, Constraints("rules", example="allow: [{from: all, to: all}]")]
+    text: Annotated[str, Constraints("acl yaml", example="allow: [{from: all, to: all}]")]
     """The rules in YAML."""
 
 
@@ -138,20 +138,20 @@ class AppliedRules(Changed):
 
 RULES_APPLY = Command(
     "rules-apply", ApplyRulesRequest, AppliedRules, "Apply new rules. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="changes", requires=("members", "documents"),
+    actor="mesh", effect="update", requires=("members", "documents"),
 )  # fmt: skip
 RULES_CONFIRM = Command(
     "rules-confirm", InMesh, AppliedRules, "Keep the rules that are on trial.",
-    actor="mesh", effect="changes", requires=("documents",),
+    actor="mesh", effect="update", requires=("documents",),
     http=Http("POST /meshes/{mesh}/rules/confirm", "confirm_rules"),
 )  # fmt: skip
 RULES_UNDO = Command(
     "rules-undo", InMesh, AppliedRules, "Roll back the rules that are on trial now.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
+    actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
 )  # fmt: skip
 RULES_REMOVE = Command(
     "rules-remove", InMesh, AppliedRules, "Remove all rules, which allows all traffic.",
-    actor="mesh", effect="changes", requires=("documents",), http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
+    actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
 )  # fmt: skip
 
 

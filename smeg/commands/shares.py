@@ -9,7 +9,7 @@ from smeg.commands.declaration import Command
 from smeg.commands.exits import ADVERTISE_TIMEOUT_SECONDS, Advertiser
 from smeg.commands.values import Changed, Constraints, InMesh, MeshName
 
-NetworkText = Annotated[str, Constraints("network", example="192.168.1.0/24")]
+NetworkText = Annotated[str, Constraints("subnet", example="192.168.1.0/24")]
 
 
 class ShareRow(Advertiser):
@@ -27,13 +27,13 @@ class ShareRow(Advertiser):
     """Whether `importRoutes` keeps this node from using the network."""
 
 
-class WithheldShare(Advertiser):
+class WithheldShare(Advertiser):  # A subnet that is configured, but not advertised.
     network: str
     reason: str
     """The reason that the member gives for not sharing the network at the moment."""
 
 
-class MeshOfShare(MeshName):
+class MeshOfShare(MeshName):  # A mesh, with this node's permissions in it.
     prefix: str
     """The IPv6 network of the mesh."""
     ipv4_network: str
@@ -77,11 +77,11 @@ class ShareRequest(SubnetArguments):
 
 SHARE = Command(
     "share", ShareRequest, Changed, "Make this host a subnet router for a network.",
-    actor="host", effect="changes", timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
+    actor="host", effect="update", timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
 )  # fmt: skip
 UNSHARE = Command(
     "unshare", SubnetArguments, Changed, "Stop sharing a subnet.",
-    actor="host", effect="changes", timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
+    actor="host", effect="update", timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 
@@ -91,7 +91,7 @@ class Ipv4Request(TypedDict):
 
 IPV4 = Command(
     "ipv4", Ipv4Request, Changed, "Ask the members of all meshes to have IPv4 addresses, or stop that.",
-    actor="host", effect="changes",
+    actor="host", effect="update",
 )  # fmt: skip
 
 
@@ -107,5 +107,5 @@ class SignedIpv4Network(Changed):
 SET_IPV4 = Command(
     "set-ipv4", SetIpv4Request, SignedIpv4Network,
     "Sign the IPv4 network of a mesh. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="changes", requires=("documents",),
+    actor="mesh", effect="update", requires=("documents",),
 )  # fmt: skip

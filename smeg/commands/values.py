@@ -1,5 +1,4 @@
-"""Defines the request and response types that several commands share, and `Constraints`, an annotation for
-validation."""
+"""Defines the request and response types that several commands share, and the `Constraints` annotation."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -8,26 +7,27 @@ from smeg.errors import Problem
 SHORT_ID_LENGTH = 12
 """How many characters of an id users see. The daemon accepts any unique prefix of an id."""
 ValueFormat = Literal[
-    "", "plain", "duration", "name", "label", "alias", "description", "service", "texts", "tags", "prefixes", "network",
-    "range", "range or none", "addresses", "invitation", "rules", "typed label",
+    "", "unparsed", "duration", "name or id", "dns label", "dns label as typed", "alias", "description", "service name",
+    "txt attributes", "tags", "prefixes", "subnet", "ipv4 network", "ipv4 or none", "ip addresses", "token or code",
+    "acl yaml",
 ]  # fmt: skip
-"""Selects the parser with which the REST API reads a value. See `smeg/api/request_types.py`."""
+"""Selects the REST API's parser for a field (`smeg/api/request_types.py`). If it is empty, the field's type decides."""
 
 
 class Constraints:
     """Metadata for `Annotated`. `low` and `high` bound a number or, in the REST API, the length of a string or list."""
 
     def __init__(
-        self, notation: ValueFormat = "", low: int | None = None, high: int | None = None, example: object = None
+        self, format: ValueFormat = "", low: int | None = None, high: int | None = None, example: object = None
     ) -> None:
-        self.notation = notation
+        self.format = format
         self.low = low
         self.high = high
         self.example = example
 
 
-MeshRef = Annotated[str, Constraints("name", example="paris")]
-NodeRef = Annotated[str, Constraints("name", example="tokyo")]
+MeshRef = Annotated[str, Constraints("name or id", example="paris")]
+NodeRef = Annotated[str, Constraints("name or id", example="tokyo")]
 
 
 class NoArguments(TypedDict):

@@ -1,4 +1,4 @@
-"""Collects the text of a bug report. A part that cannot be collected is replaced by its error."""
+"""Collects the text of a bug report. A section that cannot be collected is replaced by its error."""
 
 from __future__ import annotations
 
@@ -29,22 +29,22 @@ _MAX_OUTPUT_LINES = 5000
 _HOOKS = ("pre_up", "post_up", "pre_down", "post_down")
 _SECRET = re.compile(r"smeg\d+\.[\w-]{16,}|[A-Za-z0-9+/]{43}=")
 """A token or a WireGuard key. Public and private keys look alike, so both are redacted."""
-_ABOUT_HOOK = re.compile(r"\b((?:pre|post)(?:Up|Down))\b.*")
-"""The command and the output of a hook may contain passwords."""
+_HOOK_LINE = re.compile(r"\b((?:pre|post)(?:Up|Down))\b.*")
+"""A line that mentions a hook. It is redacted, because the hook's command and output may contain passwords."""
 
 
 def bug_report(ask: Ask, config_file: Path | None, log_command: Sequence[str]) -> str:
-    """`log_command` prints the last lines of the daemon's log."""
-    parts = [
+    """The report, with secrets redacted. `log_command` prints the last lines of the daemon's log."""
+    sections = [
         ("versions", f"smeg-cli {__version__}, Python {platform.python_version()}, {platform.platform()}"),
         ("configuration", _as_json(partial(_configuration, config_file))),
-        *_from_daemon(ask),
+        *_daemon_sections(ask),
         ("doctor", _as_json(partial(run_checks, ask, config_file))),
         *((command, _output(command.split())) for command in _COMMANDS),
         ("log", _output(log_command)),
     ]
-    text = "".join(f"===== {title}\n{part.rstrip()}\n\n" for title, part in parts)
-    return _SECRET.sub("(left out)", _ABOUT_HOOK.sub(r"\1 (left out)", text))
+    text = "".join(f"===== {title}\n{body.rstrip()}\n\n" for title, body in sections)
+    return _SECRET.sub("(left out)", _HOOK_LINE.sub(r"\1 (left out)", text))
 
 
 def _configuration(file: Path | None) -> dict[str, object]:
@@ -52,13 +52,13 @@ def _configuration(file: Path | None) -> dict[str, object]:
     config = load_config(file)
     values = {key.name: getattr(config, key.field) for key in KEYS if key.field not in _HOOKS}
     meshes = {
-        mesh: {field: value for field, value in own.items() if field not in _HOOKS}
-        for mesh, own in config.meshes.items()
+        mesh: {field: value for field, value in overrides.items() if field not in _HOOKS}
+        for mesh, overrides in config.meshes.items()
     }
     return {**values, "meshes": meshes}
 
 
-def _from_daemon(ask: Ask) -> Iterator[tuple[str, str]]:
+def _daemon_sections(ask: Ask) -> Iterator[tuple[str, str]]:
     try:
         status = ask(STATUS({}))
     except SmegError as error:

@@ -1,4 +1,4 @@
-"""Finds, loads and checks the configuration file."""
+"""Finds, loads and checks the configuration file. "The predecessor" is smegd, whose files are translated."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from smeg.errors import LocalError
 from smeg.replacing import replace
 
 
-class TranslatedRow(TypedDict):
+class TranslatedRow(TypedDict):  # A key of smegd, with its equivalent (`now`) and the reason.
     line: int
     key: str
     value: str
@@ -42,7 +42,7 @@ class CheckedConfiguration(TypedDict):
 
 
 def check_config_text(text: str, name: str, meshes: Mapping[str, str] | None = None) -> CheckedConfiguration:
-    """Validate a configuration, and return its non-default settings. A file of smegd, the predecessor of smegmesh, is
+    """Validate a configuration, and return its non-default settings. A file of smegd is
     translated instead. `meshes` maps the ids of this node's meshes to their names, if known. Raises `LocalError`."""
     try:
         changed = _changed_settings(parse(text, name, default_config()))

@@ -11,16 +11,16 @@ STABLE_RESPONSES = 4
 
 class ConvergenceCheck:
     def __init__(self) -> None:
-        self._equal_answers = 0
+        self._stable_count = 0
         self._digest: str | None = None
 
-    def record_response(self, answer: Convergence) -> bool:
+    def record_response(self, response: Convergence) -> bool:
         """Count a response. Returns True once `STABLE_RESPONSES` in a row report convergence on the same digest."""
-        if answer.get("converged") is not True:
-            self._equal_answers = 0
-        elif answer.get("digest") == self._digest:
-            self._equal_answers += 1
+        if response.get("converged") is not True:
+            self._stable_count = 0
+        elif response.get("digest") == self._digest:
+            self._stable_count += 1
         else:
-            self._equal_answers = 1
-        self._digest = answer.get("digest")
-        return self._equal_answers >= STABLE_RESPONSES
+            self._stable_count = 1
+        self._digest = response.get("digest")
+        return self._stable_count >= STABLE_RESPONSES

@@ -8,18 +8,19 @@ from smeg.answers.shared.wording import first_few
 from smeg.commands.members import MemberList
 
 
-def dependency_warnings(listed: MemberList) -> Iterator[str]:
+def dependency_warnings(member_list: MemberList) -> Iterator[str]:
     """A sentence for each way in which the members and devices of one mesh depend on this node."""
-    mesh = listed["mesh"]["name"]
-    own = next((row for row in listed["members"] if row["self"]), None)
+    mesh = member_list["mesh"]["name"]
+    own = next((row for row in member_list["members"] if row["self"]), None)
     if own is None:
         return
-    others = [row for row in listed["members"] if not row["self"] and row["state"] != "pruned"]
+    others = [row for row in member_list["members"] if not row["self"] and row["state"] != "pruned"]
+    # The first entry of `via` is a client's relay.
     if clients := [row["name"] for row in others if own["node"] in (peer["node"] for peer in row["via"][:1])]:
         has_other_peer = any(row["role"] == "peer" and row["state"] == "alive" for row in others)
-        outlook = "they have to move to another peer" if has_other_peer else "no other peer is online"
-        yield f"clients in {mesh} use this machine as their relay, and {outlook}: {first_few(clients)}"
-    devices = [row for row in listed["statics"] if row["peer"] == own["node"] and not row["disabled"]]
+        consequence = "they have to move to another peer" if has_other_peer else "no other peer is online"
+        yield f"clients in {mesh} use this machine as their relay, and {consequence}: {first_few(clients)}"
+    devices = [row for row in member_list["statics"] if row["peer"] == own["node"] and not row["disabled"]]
     if without_backup := [row["name"] for row in devices if not row["spare"]]:
         yield f"devices reach {mesh} only through this machine: {first_few(without_backup)}"
     if with_backup := [row["name"] for row in devices if row["spare"]]:
@@ -29,6 +30,5 @@ def dependency_warnings(listed: MemberList) -> Iterator[str]:
         yield f"{mesh} reaches subnets only through this machine: {first_few(networks)}"
     if own["exit"]:
         users = "members that have chosen it" if any(row["exit"] for row in others) else "its users"
-        yield (
-            f"this machine is an exit node of {mesh}, and {users} lose internet access unless they have set --or-direct"
-        )
+        consequence = f"{users} lose internet access unless they have set --or-direct"
+        yield f"this machine is an exit node of {mesh}, and {consequence}"

@@ -1,4 +1,4 @@
-"""Names a device's WireGuard config files. wg-quick and the apps use that name for the tunnel, and reject many."""
+"""Chooses the name of a device's config file. wg-quick and the apps use it as the tunnel name, which is restricted."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from smeg.dns_labels import readable
 
 MAX_TUNNEL_NAME = 15
 BACKUP_SUFFIX = "-spare"
-_ACCEPTED = re.compile(rf"[A-Za-z0-9_=+.-]{{1,{MAX_TUNNEL_NAME}}}\.conf")
+_VALID_FILE_NAME = re.compile(rf"[A-Za-z0-9_=+.-]{{1,{MAX_TUNNEL_NAME}}}\.conf")
 _RESERVED_BY_WINDOWS = re.compile(r"(con|prn|aux|nul|com[1-9]|lpt[1-9])\.", re.IGNORECASE)
 
 
 def is_valid_file_name(file: str) -> bool:
-    return _ACCEPTED.fullmatch(file) is not None and _RESERVED_BY_WINDOWS.match(file) is None
+    return _VALID_FILE_NAME.fullmatch(file) is not None and _RESERVED_BY_WINDOWS.match(file) is None
 
 
 def file_name(device: str, suffix: str = "") -> str:
-    """`device` is a DNS label. An altered name gets a hash suffix, so that similar names stay distinct."""
+    """A valid file name for the DNS label `device`. If it must be altered, a hash keeps similar names distinct."""
     name = readable(device)
     if is_valid_file_name(unchanged := f"{name}{suffix}.conf"):
         return unchanged

@@ -15,22 +15,19 @@ from smeg.model.devices.files import MAX_DNS_SERVERS, MAX_NETWORKS, MESH_DNS, NO
 _DEFAULT = "auto"
 
 
-def read_options(given: ConfigFileOptions, before: ChosenOptions) -> FileOptions:
-    """An option that is missing from `given` keeps its value from `before`. Raises `LocalError`."""
+def read_options(request: ConfigFileOptions, previous: ChosenOptions) -> FileOptions:
+    """Parse the options in `request`. A missing one keeps its `previous` value. Raises `LocalError`."""
     with _option_errors("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
-        words = _split_values(given.get("networks", before["networks"]), MAX_NETWORKS)
+        words = _split_values(request.get("networks", previous["networks"]), MAX_NETWORKS)
         networks = tuple(word if word == RANGES else str(ip_network(word)) for word in words)
-    with _option_errors(
-        "endpoint", "write a host name or an address, such as home.example.org:443 or [2001:db8::1]:443"
-    ):
-        text = given.get("endpoint", before["endpoint"]).strip()
+    examples = "home.example.org:443 or [2001:db8::1]:443"
+    with _option_errors("endpoint", f"write a host name or an address, such as {examples}"):
+        text = request.get("endpoint", previous["endpoint"]).strip()
         endpoint = "" if text.lower() in ("", _DEFAULT) else str(public_endpoint(text))
     with _option_errors("dns", "write addresses such as 192.168.1.1, `mesh` for the peer, or only `none`"):
-        words = _split_values(given.get("dns", before["dns"]), MAX_DNS_SERVERS)
-        dns = (
-            (NO_DNS,) if words == [NO_DNS] else tuple(word if word == MESH_DNS else _dns_server(word) for word in words)
-        )
-    return FileOptions(networks, endpoint, given.get("mtu") or before["mtu"] or 0, dns)
+        words = _split_values(request.get("dns", previous["dns"]), MAX_DNS_SERVERS)
+        dns = tuple(word if word == MESH_DNS or words == [NO_DNS] else _dns_server(word) for word in words)
+    return FileOptions(networks, endpoint, request.get("mtu") or previous["mtu"] or 0, dns)
 
 
 def _split_values(texts: Iterable[str], limit: int) -> list[str]:

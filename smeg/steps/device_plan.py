@@ -26,7 +26,8 @@ Resolve = Callable[[str], Collection[str]]
 def plan_files(
     request: DeviceOptions, device: PreparedDevice, peer: FileTemplate, host: PeerHost, resolve: Resolve
 ) -> FilePlan:
-    """Raises `LocalError` if the request cannot be met."""
+    """Combine the request with what the daemon reports about the device, its peer (this node) and the peer's host.
+    Raises `LocalError` if the request cannot be met."""
     options = read_options(request, device["options"])
     endpoints = [parse_endpoint(device["endpoint"])]
     if options.endpoint:
@@ -84,19 +85,18 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     def check_routable(self, network: Network) -> None:
         """Raises `LocalError` unless the peer can forward the device's packets to this network."""
-        peer = self.peer
-        here = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
-        elsewhere = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
-        if str(network) != ALL_MESHES and not is_within(network, merged([*here, *elsewhere])):
+        peer, host_routes = self.peer, parse_networks(self.host["routed"])
+        on_peer = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
+        via_members = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
+        if str(network) != ALL_MESHES and not is_within(network, merged([*on_peer, *via_members])):
             reason = f"{peer['name']} neither shares this network nor reaches it through a member"
             hint = "`smeg-cli shares` lists the shared subnets; for the internet, use --exit"
         elif not disjoint_from([network], self.endpoint_addresses):
             reason = "it contains an endpoint of the device, which would cause a routing loop"
             hint = "use its mapped subnet, which `smeg-cli shares` shows, or give another --endpoint"
-        elif not is_within(network, merged(here)) and not disjoint_from([network], parse_networks(self.host["routed"])):
-            reason = (
-                f"{peer['name']} has its own route to these addresses, which takes precedence over the shared subnet"
-            )
+        elif not is_within(network, merged(on_peer)) and not disjoint_from([network], host_routes):
+            precedence = "which takes precedence over the shared subnet"
+            reason = f"{peer['name']} has its own route to these addresses, {precedence}"
             hint = "use its mapped subnet, which `smeg-cli shares` shows"
         else:
             return
@@ -171,5 +171,5 @@ class FilePlan(Struct, frozen=True, dict=True):
     @property
     def fqdn(self) -> str:
         """The device's DNS name. It includes the peer's name if the device's own name is ambiguous."""
-        peer = [self.peer["name"]] if self.device["namesakes"] else []
-        return ".".join((self.device["name"], *peer, self.peer["domain"]))
+        peer_label = [self.peer["name"]] if self.device["namesakes"] else []
+        return ".".join((self.device["name"], *peer_label, self.peer["domain"]))

@@ -59,6 +59,7 @@ def _command_to_add(plan: FilePlan) -> str:
 
 
 def other_warnings(plan: FilePlan) -> Iterator[str]:
+    """The warnings that do not prevent a connection: name conflicts, disabled forwarding and a too large MTU."""
     device = plan.device
     yield from device["warnings"]
     if device["namesakes"]:
@@ -74,6 +75,7 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
 
 
 def notes(plan: FilePlan) -> Iterator[str]:
+    """Advice on ports, routes, DNS, and what happens while the tunnel is down."""
     if (peer := plan.device.get("better_peer")) and not plan.options.endpoint:
         command = f"smeg-cli device remove {plan.peer['mesh']['name']} {plan.device['name']}"
         yield f"before you add the device on {peer}, remove it here with `{command}`"
@@ -93,29 +95,26 @@ def notes(plan: FilePlan) -> Iterator[str]:
 def _port_note(plan: FilePlan) -> str:
     local_port, public_port = plan.peer["port"], plan.endpoint.port
     text = f"the device connects to {plan.endpoint}: open UDP port {local_port} on this host"
-    return (
-        f"{text}, and forward the router's UDP port {public_port} to it"
-        if plan.is_behind_nat or local_port != public_port
-        else text
-    )
+    needs_forwarding = plan.is_behind_nat or local_port != public_port
+    return f"{text}, and forward the router's UDP port {public_port} to it" if needs_forwarding else text
 
 
 def _routing_notes(plan: FilePlan) -> Iterator[str]:
     unmapped = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
     if clashing := [each for each in unmapped if each.version == 4 and is_within(each, plan.extra_networks)]:
         yield (
-            f"the file routes {_joined(clashing)}: on another LAN with the same addresses, local machines are "
+            f"the file routes {_as_text(clashing)}: on another LAN with the same addresses, local machines are "
             "unreachable and wg-quick may not start; `--networks ranges` avoids that"
         )
     missing = [each for each in plan.requested_networks if not is_within(each, plan.allowed_ips)]
     excess = disjoint_from(missing, plan.endpoint_addresses)
     if looping := [each for each in missing if each not in excess]:
         yield (
-            f"the file leaves out {_joined(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
+            f"the file leaves out {_as_text(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
             "shows whether it has a mapped subnet"
         )
     if excess:
-        yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_joined(excess)}; --exit routes all"
+        yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_as_text(excess)}; --exit routes all"
 
 
 def _dns_notes(plan: FilePlan) -> Iterator[str]:
@@ -161,5 +160,5 @@ def _outage_notes(plan: FilePlan) -> Iterator[str]:
         )
 
 
-def _joined(networks: Iterable[Network]) -> str:
+def _as_text(networks: Iterable[Network]) -> str:
     return ", ".join(map(str, dict.fromkeys(networks)))

@@ -59,7 +59,7 @@ def _dns_zone() -> str:
     """The DNS zone in the configuration, or the default if this user cannot read the configuration."""
     with suppress(LocalError):
         return load_config(None).dns_zone
-    return "smeg"
+    return DEFAULT_ZONE
 
 
 def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]) -> tuple[NewClient, str]:
@@ -131,13 +131,13 @@ def new_device(
     """
     mesh = options["mesh"]
     template = ask(DEVICE_TEMPLATE({"mesh": mesh}))
-    spare = options.get("spare") and without_zone(options["spare"] or "", _zones(template))
-    device = ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": spare}))
+    backup = options.get("spare") and without_zone(options["spare"] or "", _zones(template))
+    device = ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": backup}))
     plan = plan_files(options, device, template, ask(DEVICE_HOST({"mesh": mesh})), _resolve)
     seed = _seed_in_bucket_of_peer(template)
     key = device_key(seed)
     wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)
-    arguments = _request(options, plan, wireguard)
+    arguments = _add_request(options, plan, wireguard)
     if public_key is None:
         arguments["proof"] = base64(create_proof(seed, template["mesh"]["id"], template["id"]))
     backup_notes = _backup_peer_notes(ask, plan)
@@ -145,7 +145,7 @@ def new_device(
         warn(warnings)
     added = ask(RENEW_DEVICE({**arguments, "replaces": device.get("wireguard")}) if renew else ADD_DEVICE(arguments))
     try:
-        files = _files(plan, added, wireguard_text(key.reveal()) if public_key is None else None)
+        files = _build_files(plan, added, wireguard_text(key.reveal()) if public_key is None else None)
         files["remarks"] += backup_notes
         yield files
     except BaseException as error:
@@ -175,7 +175,7 @@ def _resolve(host: str) -> list[str]:
     return sorted({str(address[0]) for *_, address in found})[:MAX_ENDPOINTS]
 
 
-def _request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDeviceRequest:
+def _add_request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDeviceRequest:
     return {
         "mesh": options["mesh"],
         "name": options["name"],
@@ -194,8 +194,8 @@ def _request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDevic
 
 
 def _seed_in_bucket_of_peer(template: FileTemplate) -> Secret:
-    """Draw key seeds until the device's address is in the peer's load-balancing bucket (1 in 32 is). Other meshes
-    choose a bridge by that bucket, and the peer accepts packets only from the bridge for its own bucket."""
+    """Generate key seeds until the derived address is in the peer's load-balancing bucket (32 tries on average). Other
+    meshes choose a bridge by the bucket, and the peer accepts packets only from the bridge for its own bucket."""
     wanted = part_of(IPv6Address(template["address"]))
     while True:
         seed = new_secret(os.urandom)
@@ -206,14 +206,13 @@ def _seed_in_bucket_of_peer(template: FileTemplate) -> Secret:
 def _backup_peer_notes(ask: Ask, plan: FilePlan) -> list[str]:
     if "spare" not in plan.device:
         return []
-    mesh, spare = plan.peer["mesh"]["name"], plan.device["spare"]["name"]
-    remarks = [
-        f"the device does not fail over automatically: while {plan.peer['name']} is down, turn on the spare tunnel"
-    ]
+    mesh, backup = plan.peer["mesh"]["name"], plan.device["spare"]["name"]
+    advice = f"while {plan.peer['name']} is down, turn on the spare tunnel"
+    remarks = [f"the device does not fail over automatically: {advice}"]
     # Members do not publish whether they use an exit node, so only a backup peer that is one is known to work.
-    if plan.uses_exit and not any((row["mesh"], row["name"]) == (mesh, spare) for row in ask(EXITS({}))["exits"]):
+    if plan.uses_exit and not any((row["mesh"], row["name"]) == (mesh, backup) for row in ask(EXITS({}))["exits"]):
         commands = "`smeg-cli exit use` or `exit offer`"
-        remarks.append(f"the spare tunnel reaches the internet only if {commands} was run on {spare}")
+        remarks.append(f"the spare tunnel reaches the internet only if {commands} was run on {backup}")
     return remarks
 
 
@@ -226,7 +225,7 @@ def _checked_key(text: str) -> str:
     raise LocalError("bad-argument", "this is not a WireGuard public key", hint)
 
 
-def _files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFiles:
+def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFiles:
     name, peer = added["name"], plan.peer
     addresses, networks = (f"{added['address']}/128", f"{added['ipv4']}/32"), tuple(map(str, plan.allowed_ips))
     file = DeviceFile(name, addresses, plan.dns_servers, plan.search_domains, networks, plan.mtu, private_key)
@@ -247,10 +246,10 @@ def _files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFi
         "remarks": [*warnings, *notes(plan)],
         "changed": True,
     }
-    if spare := added.get("spare", plan.device.get("spare")):
-        endpoint = best_endpoint(map(parse_endpoint, spare["endpoints"]))
-        files["spare"], files["spare_file_name"] = spare["name"], file_name(name, BACKUP_SUFFIX)
-        files["spare_configuration"] = file.text(spare["name"], spare["wireguard"], spare["address"], endpoint)
+    if backup := added.get("spare", plan.device.get("spare")):
+        endpoint = best_endpoint(map(parse_endpoint, backup["endpoints"]))
+        files["spare"], files["spare_file_name"] = backup["name"], file_name(name, BACKUP_SUFFIX)
+        files["spare_configuration"] = file.text(backup["name"], backup["wireguard"], backup["address"], endpoint)
     return files
 
 
@@ -268,7 +267,7 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     name = _canonical_identifier(ask, mesh, text)
     if removed := _try_remove_own(ask, mesh, name):
         return removed
-    row = _find(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
+    row = _find_device(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
     if row["added_here"] and (removed := _try_remove_own(ask, mesh, row["name"])):
         return removed
     try:
@@ -279,9 +278,8 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
         message = f"{row['name']} is a device of {row['first_peer']}, and this node is not an admin"
         hint = f"run `smeg-cli device remove {mesh} {row['name']}` on {row['first_peer']}, or on an admin"
         raise LocalError("not-an-admin", message, hint) from None
-    return RemovedDevice(
-        name=row["name"], evicted=True, address=row["address"], peer=row["first_peer"], changed=evicted["changed"]
-    )
+    name, address, peer = row["name"], row["address"], row["first_peer"]
+    return RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
 
 
 def own_device_name(ask: Ask, mesh: str, text: str) -> str:
@@ -306,7 +304,7 @@ def _zones(template: FileTemplate) -> tuple[str, ...]:
 
 
 def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
-    """None if this node has no such device."""
+    """Remove a device of this node. Returns None if it has no such device."""
     try:
         deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
         return {"name": deleted["name"], "evicted": False, "changed": deleted["changed"]}
@@ -316,8 +314,8 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     return None
 
 
-def _find(rows: Iterable[DeviceRow], name: str) -> DeviceRow:
-    """Raises `LocalError` unless exactly one device is meant."""
+def _find_device(rows: Iterable[DeviceRow], name: str) -> DeviceRow:
+    """The device with this identifier. Raises `LocalError` if none or several match."""
     found = [row for row in rows if name in _identifiers(row)]
     if not found:
         raise LocalError("unknown-static", f"there is no device called {name[:40]!r}", "see `smeg-cli device list`")

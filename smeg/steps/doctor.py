@@ -74,12 +74,12 @@ def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
 def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
     """The results of all checks, and whether none of them found an error."""
     config, errors = _config_or_defaults(config_file)
-    found = [Finding("config", State.WRONG, message, hint) for message, hint in errors]
+    results = [Finding("config", State.WRONG, message, hint) for message, hint in errors]
     facts = _gather_facts(ask, config)
     facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
-    found += findings(_with_firewalls(facts, config), config)
-    healthy = not any(finding.state is State.WRONG for finding in found)
-    checks = [CheckRow(check=f.topic, state=f.state.value, message=f.message, hint=f.hint) for f in found]
+    results += findings(_with_firewalls(facts, config), config)
+    healthy = not any(finding.state is State.WRONG for finding in results)
+    checks = [CheckRow(check=f.topic, state=f.state.value, message=f.message, hint=f.hint) for f in results]
     return {"healthy": healthy, "checks": checks}
 
 
@@ -99,9 +99,8 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
     udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
     others = peer_ports(DEFAULT_GOSSIP_PORT, udp_ports or (config.wireguard_port,))
-    firewalls, read_errors = active_firewalls(
-        own_ports(facts, config), ports_found_closed(facts, config), others, tunnels, facts.links
-    )
+    ports, closed_ports = own_ports(facts, config), ports_found_closed(facts, config)
+    firewalls, read_errors = active_firewalls(ports, closed_ports, others, tunnels, facts.links)
     return replace(facts, firewalls=firewalls, firewall_errors=read_errors)
 
 
@@ -110,12 +109,15 @@ def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest,
 
     def test(tunnel: tuple[str, int]) -> MeshPortTest:
         try:
-            answer = ask(TEST_PORTS({"mesh": meshes[tunnel[0]]}))
+            response = ask(TEST_PORTS({"mesh": meshes[tunnel[0]]}))
         except SmegError:
             # The daemon is still starting, or is of an older release.
             return MeshPortTest(*tunnel)
         return MeshPortTest(
-            *tunnel, tuple(answer.get("tests", [])), tuple(answer.get("silent", ())), tuple(answer.get("too_old", ()))
+            *tunnel,
+            tuple(response.get("tests", [])),
+            tuple(response.get("silent", ())),
+            tuple(response.get("too_old", ())),
         )
 
     if daemon is None or not daemon.backends & {"kernel", "userspace"}:
@@ -139,10 +141,10 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
     try:
         status = ask(STATUS({"mesh": None}))
         meshes = status.get("meshes", [])
-        lists = [ask(MEMBERS({"mesh": mesh.get("id", "")})) for mesh in meshes]
+        member_lists = [ask(MEMBERS({"mesh": mesh.get("id", "")})) for mesh in meshes]
     except SmegError as error:
         return None, error.problem, []
-    by_mesh = [(mesh, each.get("members", [])) for mesh, each in zip(meshes, lists, strict=True)]
+    by_mesh = [(mesh, each.get("members", [])) for mesh, each in zip(meshes, member_lists, strict=True)]
     members = [row for _, rows in by_mesh for row in rows]
     dns = status.get("names")
     dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
@@ -160,7 +162,7 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         tunnels=tuple((str(mesh.get("interface")), mesh.get("port") or 0) for mesh in meshes),
         is_client=bool(meshes) and all(mesh.get("role") == "client" for mesh in meshes),
         has_public_peers=all(any(map(_is_other_public_peer, rows)) for _, rows in by_mesh),
-        has_devices=any(map(_has_own_devices, lists)),
+        has_devices=any(map(_has_own_devices, member_lists)),
         member_ports=tuple(sorted(int(port) for port in ports if port.isdecimal())),
         zone=zones[0] if dns_addresses and zones else "",
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
@@ -183,11 +185,11 @@ def _may_invite(ask: Ask, mesh: str) -> bool:
 
 def _is_other_public_peer(member: MemberRow) -> bool:
     hosts = (parse_endpoint(endpoint).host for endpoint in member.get("endpoints", ()))
-    is_living_peer = member.get("role") == "peer" and member.get("state") == "alive"
-    return is_living_peer and not member.get("self") and any(map(may_be_public_ipv4, hosts))
+    is_live_peer = member.get("role") == "peer" and member.get("state") == "alive"
+    return is_live_peer and not member.get("self") and any(map(may_be_public_ipv4, hosts))
 
 
-def _has_own_devices(listed: MemberList) -> bool:
-    own = {member.get("name") for member in listed.get("members", []) if member.get("self")}
-    peers = (device.get(field) for device in listed.get("statics", []) for field in ("via", "first_peer", "spare"))
+def _has_own_devices(member_list: MemberList) -> bool:
+    own = {member.get("name") for member in member_list.get("members", []) if member.get("self")}
+    peers = (device.get(field) for device in member_list.get("statics", []) for field in ("via", "first_peer", "spare"))
     return not own.isdisjoint(peers)

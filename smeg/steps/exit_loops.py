@@ -12,17 +12,17 @@ from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.errors import LocalError
 
 
-def check_no_loop(known: ExitList, own: str, used: Iterable[str], hint: str) -> None:
-    """Search breadth-first from the exit nodes with the ids in `used`, and raise `LocalError` if their traffic leads
-    back to the node `own`. `known` is the daemon's response to `exits`."""
-    rows: list[ExitRow | WithheldExit] = [*known["exits"], *known.get("withheld", ())]
+def check_no_loop(exit_list: ExitList, own_id: str, first_hops: Iterable[str], hint: str) -> None:
+    """Search breadth-first from the exit nodes with the ids in `first_hops`, and raise `LocalError` if their traffic
+    leads back to the node `own_id`."""
+    rows: list[ExitRow | WithheldExit] = [*exit_list["exits"], *exit_list.get("withheld", ())]
     names = {row["node"]: row["name"] for row in rows}
-    paths = deque([node] for node in dict.fromkeys(used) if node != own)
+    paths = deque([node] for node in dict.fromkeys(first_hops) if node != own_id)
     seen = {path[0] for path in paths}
     while paths:
         path = paths.popleft()
         next_exits = [node for row in rows if row["node"] == path[-1] for node in row.get("uses", ())]
-        if own in next_exits:
+        if own_id in next_exits:
             chain = ", which uses ".join([*(names[node] for node in path), "this host"])
             raise LocalError("exit-loop", f"that would be a loop: this host would use {chain}", hint)
         paths += [[*path, node] for node in next_exits if node not in seen]

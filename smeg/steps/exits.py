@@ -28,7 +28,7 @@ from smeg.steps.polling import poll_for
 
 EXIT_CHECK_SECONDS = 20.0
 """Seconds that `exit use` waits for the exit node to respond."""
-_NOT_IN_TIME = Problem("exit-no-answer", "the test of the exit node timed out", "allow more time with --timeout")
+_CHECK_TIMED_OUT = Problem("exit-no-answer", "the test of the exit node timed out", "allow more time with --timeout")
 
 
 class UsedExits(Changed):
@@ -75,7 +75,7 @@ def use_exit(
 
 
 def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
-    """Poll the daemon's connectivity check until it passes or fails for good. Raises `LocalError`."""
+    """Poll the daemon's connectivity check until it passes or fails permanently. Raises `LocalError`."""
     result: ExitTest = {"works": None, "problem": None, "notes": []}
     for _ in poll_for(seconds):
         try:
@@ -85,7 +85,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
                 break  # A daemon of release 1.2 has no such check.
             if error.problem.code != "timeout":
                 raise
-            result = {"works": False, "problem": problem_row(_NOT_IN_TIME), "notes": []}
+            result = {"works": False, "problem": problem_row(_CHECK_TIMED_OUT), "notes": []}
         if result["works"] is not False or result.get("lasting"):
             break
     return result

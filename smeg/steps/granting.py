@@ -54,9 +54,8 @@ def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
 def not_an_admin(ask: Ask, mesh: MeshName) -> LocalError:
     """The `not-an-admin` error, for a command that checks the permission before it sends a request."""
     hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
-    return LocalError(
-        "not-an-admin", f"this node is not an admin of {mesh['name']}", hint_with_admins(ask, mesh["id"], hint)
-    )
+    message = f"this node is not an admin of {mesh['name']}"
+    return LocalError("not-an-admin", message, hint_with_admins(ask, mesh["id"], hint))
 
 
 def _is_inactive(ask: Ask, mesh: str) -> bool:

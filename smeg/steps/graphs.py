@@ -43,21 +43,20 @@ def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
     """The graph of some meshes, or of all. Raises `SmegError`."""
     members = {}
     devices = []
-    references = []
-    known = ask(LIST_MESHES({})).get("meshes", [])
-    for name in meshes or [str(mesh.get("id", "")) for mesh in known]:
-        answer = ask(MEMBERS({"mesh": name}))
-        mesh = answer["mesh"]
-        references.append(mesh)
-        members[str(mesh.get("id", ""))] = answer.get("members", [])
-        devices += answer.get("statics", [])
-    names = {mesh.get("name") for mesh in references}
+    selected = []
+    all_meshes = ask(LIST_MESHES({})).get("meshes", [])
+    for name in meshes or [str(mesh.get("id", "")) for mesh in all_meshes]:
+        member_list = ask(MEMBERS({"mesh": name}))
+        mesh = member_list["mesh"]
+        selected.append(mesh)
+        members[str(mesh.get("id", ""))] = member_list.get("members", [])
+        devices += member_list.get("statics", [])
+    names = {mesh.get("name") for mesh in selected}
     routes = ask(ROUTES({"mesh": None})).get("routes", [])
-    return graph_of(references, members, [row for row in routes if row.get("mesh") in names], devices)
+    return graph_of(selected, members, [row for row in routes if row.get("mesh") in names], devices)
 
 
 def graph_fields(graph: Graph) -> GraphFields:
-    """The graph as values for JSON."""
     nodes: list[GraphNode] = [
         {"key": node.key, "kind": node.kind.value, "label": node.label, "state": node.state, "marks": list(node.marks)}
         for node in graph.nodes.values()
@@ -69,28 +68,28 @@ def graph_fields(graph: Graph) -> GraphFields:
     return {"nodes": nodes, "edges": edges}
 
 
-def render(graph: Graph, kind: str) -> bytes:
+def render(graph: Graph, output_format: str) -> bytes:
     """The graph in one of `TEXT_FORMATS` or `IMAGE_FORMATS`. Raises `LocalError`."""
-    text = mermaid(graph) if kind == "mermaid" else dot(graph)
-    return text.encode() if kind in TEXT_FORMATS else draw(text, kind, len(graph.nodes))
+    text = mermaid(graph) if output_format == "mermaid" else dot(graph)
+    return text.encode() if output_format in TEXT_FORMATS else draw(text, output_format, len(graph.nodes))
 
 
-def draw(text: str, kind: str, nodes: int) -> bytes:
+def draw(text: str, image_format: str, node_count: int) -> bytes:
     """Draw DOT text with Graphviz. Raises `LocalError`: `no-graphviz`, `graphviz-failed`."""
     program = shutil.which("dot")
     if program is None:
         hint = "install Graphviz (on Debian: `apt install graphviz`), or use --format dot or mermaid"
-        raise LocalError("no-graphviz", f"{kind.upper()} needs Graphviz, which is not installed", hint)
-    layout = _FORCE_LAYOUT if nodes > MAX_LAYERED_NODES else ("-Kdot",)
-    command = [program, f"-T{kind}", *layout]
+        raise LocalError("no-graphviz", f"{image_format.upper()} needs Graphviz, which is not installed", hint)
+    layout = _FORCE_LAYOUT if node_count > MAX_LAYERED_NODES else ("-Kdot",)
+    command = [program, f"-T{image_format}", *layout]
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             command, input=text.encode(), capture_output=True, timeout=_GRAPHVIZ_TIMEOUT_SECONDS, check=False
         )
     except subprocess.TimeoutExpired:
         hint = "draw fewer meshes, or write --format dot and draw that with another layout"
         raise LocalError("graphviz-failed", f"Graphviz timed out after {_GRAPHVIZ_TIMEOUT_SECONDS:g} s", hint) from None
-    if done.returncode != 0 or not done.stdout:
-        reason = done.stderr.decode(errors="replace").strip()[:500] or f"exit status {done.returncode}"
+    if process.returncode != 0 or not process.stdout:
+        reason = process.stderr.decode(errors="replace").strip()[:500] or f"exit status {process.returncode}"
         raise LocalError("graphviz-failed", f"Graphviz failed: {reason}", "write --format dot and draw that yourself")
-    return done.stdout
+    return process.stdout

@@ -21,7 +21,7 @@ from smeg.errors import LocalError
 
 _RESERVED_NAMES = ("all", "ungrouped", "localhost")
 """A host with one of these names would get the tasks that are meant for all hosts, or for Ansible's own machine."""
-_VARIABLES = ("node", "role", "state", "version", "dead_since", "ephemeral", "ipv4")
+_EXPORTED_FIELDS = ("node", "role", "state", "version", "dead_since", "ephemeral", "ipv4")
 """The fields of a member that become variables and labels."""
 
 
@@ -41,17 +41,17 @@ def inventory(ask: Ask, mesh: str) -> dict[str, Any]:
         variables[name] = {
             "ansible_host": row["address"],
             "smeg_tags": tags,
-            **{f"smeg_{field}": row.get(field) for field in _VARIABLES},
+            **{f"smeg_{field}": row.get(field) for field in _EXPORTED_FIELDS},
         }
         for group in (f"state_{row['state']}", f"role_{row['role']}", *(f"tag_{tag}" for tag in tags)):
             groups.setdefault(group.replace("-", "_"), []).append(name)
     return {**{group: {"hosts": names} for group, names in sorted(groups.items())}, "_meta": {"hostvars": variables}}
 
 
-def as_inventory_file(listed: dict[str, Any]) -> dict[str, Any]:
+def as_inventory_file(output: dict[str, Any]) -> dict[str, Any]:
     """The result of `inventory` in the form of a YAML or JSON file."""
-    groups = {name: {"hosts": dict.fromkeys(group["hosts"])} for name, group in listed.items() if name != "_meta"}
-    return {"all": {"hosts": listed["_meta"]["hostvars"], "children": groups}}
+    groups = {name: {"hosts": dict.fromkeys(group["hosts"])} for name, group in output.items() if name != "_meta"}
+    return {"all": {"hosts": output["_meta"]["hostvars"], "children": groups}}
 
 
 def targets(ask: Ask, mesh: str, port: int | None, service: str | None, tags: Collection[str]) -> list[TargetGroup]:
@@ -62,17 +62,17 @@ def targets(ask: Ask, mesh: str, port: int | None, service: str | None, tags: Co
     mesh_name, hosts = _hosts(ask, mesh)
     wanted = set(map(label_or_text, tags))
     return [
-        {"targets": [f"[{row['address']}]:{its_port}"], "labels": _labels(mesh_name, name, row)}
+        {"targets": [f"[{row['address']}]:{target_port}"], "labels": _labels(mesh_name, name, row)}
         for name, row in hosts.items()
-        if wanted.issubset(_tags(row)) and (its_port := port or _port_of(row, service or ""))
+        if wanted.issubset(_tags(row)) and (target_port := port or _port_of(row, service or ""))
     ]
 
 
 def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
     """The name of the mesh, and its members by unique host names, sorted. Members with the same name all get an id
     suffix, so that Ansible never sends one host's secrets to the other."""
-    answer = ask(MEMBERS({"mesh": mesh}))
-    rows = [row for row in answer["members"] if row["state"] != "quarantined"]
+    member_list = ask(MEMBERS({"mesh": mesh}))
+    rows = [row for row in member_list["members"] if row["state"] != "quarantined"]
     counts = Counter(row["name"] for row in rows)
 
     def unique_name(row: MemberRow) -> str:
@@ -81,7 +81,7 @@ def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
             return name
         return f"{re.sub('[^a-z0-9]+', '-', name.lower()).strip('-')}_{row['node'][:SHORT_ID_LENGTH]}"
 
-    return answer["mesh"]["name"], dict(sorted(((unique_name(row), row) for row in rows), key=lambda host: host[0]))
+    return member_list["mesh"]["name"], {unique_name(row): row for row in sorted(rows, key=unique_name)}
 
 
 def _tags(row: MemberRow) -> list[str]:
@@ -94,7 +94,7 @@ def _port_of(row: MemberRow, service: str) -> int | None:
 
 
 def _labels(mesh: str, name: str, row: MemberRow) -> dict[str, str]:
-    """Prometheus drops `__meta_` labels after relabelling. If it kept the state, each change would start a series."""
-    fields = {field: str(value).lower() for field in _VARIABLES if (value := row.get(field)) is not None}
+    """A target's labels. Prometheus drops `__meta_` labels after relabelling, so a new state starts no new series."""
+    fields = {field: str(value).lower() for field in _EXPORTED_FIELDS if (value := row.get(field)) is not None}
     fields |= {"mesh": mesh, "tags": f",{','.join(_tags(row))},"}
     return {"instance": name, **{f"__meta_smegmesh_{field}": value for field, value in fields.items()}}

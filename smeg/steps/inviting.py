@@ -29,18 +29,18 @@ def new_token(ask: Ask, arguments: InviteRequest) -> str:
 
 def new_token_with_id(ask: Ask, arguments: InviteRequest) -> tuple[str, str | None]:
     """The token and its id. The id is None with an older daemon."""
-    answer = ask(INVITE(arguments))
-    match answer:
+    response = ask(INVITE(arguments))
+    match response:
         case {"token": str(token)} if token.isascii() and token.isprintable():
-            return token, answer.get("id")
+            return token, response.get("id")
     raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
 
 
-def new_code(ask: Ask, permissions: AdmissionArguments, control: Path | None = None) -> Code:
+def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | None = None) -> Code:
     """Create a single-use token, and start serving it under a new short code. Raises `LocalError`.
 
-    `permissions` go into the token. `control` is the daemon's control socket: all users in the socket's Unix group can
-    serve codes on the same port at the same time.
+    `permissions` go into the token. `control_socket` is the daemon's control socket: all users in the socket's Unix
+    group can serve codes on the same port at the same time.
     """
     token = new_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
     rows = ask(MEMBERS({"mesh": permissions["mesh"]})).get("members", [])
@@ -51,10 +51,10 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control: Path | None = N
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
     lan = lan_endpoint(endpoints, endpoint)
-    own = lan or endpoint
-    number, words = offer_token(token, CODE_SECONDS, own.port, group_of(control or default_socket()))
-    mapped = open_at_router(own.port) if is_private(own.host) and _uses_port_mapping(ask) else None
-    return Code(number, words, endpoint, lan) if mapped is None else Code(number, words, mapped, own)
+    local = lan or endpoint
+    number, words = offer_token(token, CODE_SECONDS, local.port, group_of(control_socket or default_socket()))
+    router_mapping = open_at_router(local.port) if is_private(local.host) and _uses_port_mapping(ask) else None
+    return Code(number, words, endpoint, lan) if router_mapping is None else Code(number, words, router_mapping, local)
 
 
 def _uses_port_mapping(ask: Ask) -> bool:
@@ -63,9 +63,10 @@ def _uses_port_mapping(ask: Ask) -> bool:
 
 
 def may_be_admin(ask: Ask, mesh: str) -> bool:
-    """Check by the list of admins. Trying to invite would tell too, but the daemon logs every failed command."""
-    listed = ask(ADMIN_LIST({"mesh": mesh}))
-    return listed["root"] or any(admin["self"] or not admin["node"] for admin in listed["admins"])
+    """Whether this node has the root key or is an admin, or an admin's node is unknown and so may be this one. This
+    avoids trying to invite, because the daemon logs every failed command."""
+    admin_list = ask(ADMIN_LIST({"mesh": mesh}))
+    return admin_list["root"] or any(admin["self"] or not admin["node"] for admin in admin_list["admins"])
 
 
 def may_belong_to_code(token: TokenRow) -> bool:

@@ -15,9 +15,9 @@ NO_IPV4 = "none"
 """Stands for the IPv4 network of a mesh that has none."""
 
 
-def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
-    """Give all members IPv4 addresses. `net` and the result are as in `sign_ipv4_network`. Raises `LocalError`."""
-    signed = sign_ipv4_network(ask, mesh, net)
+def enable_ipv4(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
+    """Give all members IPv4 addresses. For `network` and the result, see `sign_ipv4_network`. Raises `LocalError`."""
+    signed = sign_ipv4_network(ask, mesh, network)
     if signed["range"]:
         return signed
     if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
@@ -33,15 +33,16 @@ def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
     return {**signed, "changed": withdrawal.get("changed", True) or signed["changed"]}
 
 
-def sign_ipv4_network(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
-    """Sign the IPv4 network of a mesh: `net`, `NO_IPV4`, or the mesh's present network if `net` is empty.
+def sign_ipv4_network(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
+    """Sign the IPv4 network of a mesh: `network`, `NO_IPV4`, or the mesh's present network if `network` is empty.
 
-    On a node that is not an admin, this raises `LocalError` if `net` is a network, and else returns an empty `range`.
+    On a node that is not an admin, this raises `LocalError` if `network` is a network, and else returns an empty
+    `range`.
     """
     try:
-        signed = ask(SET_IPV4({"mesh": mesh, "range": net}))
+        signed = ask(SET_IPV4({"mesh": mesh, "range": network}))
     except LocalError as error:
-        if error.problem.code != "not-an-admin" or net not in ("", NO_IPV4):
+        if error.problem.code != "not-an-admin" or network not in ("", NO_IPV4):
             raise
         return {"range": "", "changed": False}
     return {"range": signed["range"], "changed": signed.get("changed", True)}

@@ -28,8 +28,8 @@ def search(expression: str, members: list[MemberRow]) -> Any:
     """Evaluate a JMESPath expression over the members. Returns JSON values. Raises `LocalError` (`bad-query`)."""
     if len(expression) > MAX_EXPRESSION_CHARACTERS:
         raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION_CHARACTERS} characters", _HINT)
-    old = [name for name in OLD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
-    rows = [{**{name: OLD_FIELDS[name](row) for name in old}, **row} for row in members if isinstance(row, dict)]
+    legacy = [name for name in OLD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
+    rows = [{**{name: OLD_FIELDS[name](row) for name in legacy}, **row} for row in members if isinstance(row, dict)]
     try:
         with warnings.catch_warnings():
             # jmespath warns of deprecated ways to write literals.

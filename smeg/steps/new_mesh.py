@@ -11,7 +11,7 @@ from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_network
 
 
 def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
-    """Create a mesh, and return the daemon's answer. Raises `LocalError`.
+    """Create a mesh, and return the daemon's response. Raises `LocalError`.
 
     `ipv4` is the IPv4 network of the members, or `NO_IPV4`. The default is a network that this host does not use.
     """
@@ -20,7 +20,7 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
         return created
     mesh_id = created["mesh"]["id"]
     try:
-        sign_ipv4_network(ask, mesh_id, ipv4 or _unused_range(mesh_id))
+        sign_ipv4_network(ask, mesh_id, ipv4 or _unused_network(mesh_id))
     except LocalError as error:
         # A daemon of release 0.1 or 1.1 has no IPv4, but it has created the mesh.
         if ipv4 or error.problem.code != "unknown-command":
@@ -28,7 +28,7 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
     return created
 
 
-def _unused_range(mesh_id: str) -> str:
+def _unused_network(mesh_id: str) -> str:
     """The IPv4 network derived from the mesh id, or another if it overlaps a local route. `NO_IPV4` if none is free."""
     derived = derived_network(mesh_id)
     routed = routed_ipv4()

@@ -14,10 +14,10 @@ from smeg.edges.system.commands import c_locale_environment
 from smeg.errors import LocalError, Problem
 from smeg.steps.granting import hint_with_admins
 
-_NO_VERDICT = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
+_NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
 """The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) received")
-_TIMES = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
+_RTTS = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
 
 
 class PingSummary(TypedDict):
@@ -29,14 +29,14 @@ class PingSummary(TypedDict):
 
 
 class Pinged(Trace, PingSummary):
-    pass
+    """The path to a destination, with the ping statistics."""
 
 
 def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     """Ping the destination of a `why` response `count` times, and add the statistics. With `ask`, the notes say if the
     access rules block the pings. Raises `LocalError`: `no-ping`, `not-reached`."""
-    done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
-    result: Pinged = {**path, **parse_ping_summary(done.stdout.decode(errors="replace"))}
+    process = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
+    result: Pinged = {**path, **parse_ping_summary(process.stdout.decode(errors="replace"))}
     if ask is not None and not result["received"] and (denial := denial_of_ping(ask, path)):
         result["notes"] = [*path.get("notes", ()), denial.message, denial.hint]
     return result
@@ -47,7 +47,7 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
     try:
         verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
     except LocalError as error:
-        if error.problem.code not in _NO_VERDICT:
+        if error.problem.code not in _NO_VERDICT_CODES:
             raise
         return None
     if verdict.get("allowed", True) or all(step["mesh"] != verdict["mesh"] for step in path["steps"]):
@@ -74,7 +74,7 @@ def ping_command(path: Trace, count: int) -> list[str]:
 def parse_ping_summary(output: str) -> PingSummary:
     """Parse ping's packet counts and RTTs. The RTTs are None if no reply has arrived."""
     counts = _SUMMARY.search(output)
-    times = _TIMES.search(output)
+    times = _RTTS.search(output)
     return {
         "sent": int(counts[1]) if counts else 0,
         "received": int(counts[2]) if counts else 0,

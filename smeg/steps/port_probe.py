@@ -21,8 +21,8 @@ from smeg.steps.network_namespace import shares_namespace_with_daemon
 
 CONNECT_SECONDS = 5.0
 """TCP sends three SYNs in this time, which lets an idle tunnel complete its handshake."""
-_ECHO_SECONDS = 2.0
-_NO_SINGLE_MACHINE = ("unknown-node", "ambiguous-node", "bad-argument")
+_PING_TIMEOUT_SECONDS = 2.0
+_NOT_ONE_MACHINE_CODES = ("unknown-node", "ambiguous-node", "bad-argument")
 
 
 class ConnectAttempt(TypedDict):
@@ -58,7 +58,7 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
         notes.append("nothing was sent, because smeg-cli sees no mesh interface")
     else:
         with ThreadPoolExecutor() as pool:
-            result["tried"] = list(pool.map(lambda address: _attempt(address, number), trace["addresses"]))
+            result["tried"] = list(pool.map(lambda address: _try_connect(address, number), trace["addresses"]))
         # Trace again, because the attempts may have revealed that the tunnel is down.
         trace = _trace(ask, connection["destination"]) or trace
     if not trace["reached"]:
@@ -67,7 +67,7 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
         return {**result, "notes": notes}
     is_member = all(step["mesh"] for step in trace["steps"])
     # For a member, a note already names the cause: the kernel routes one of its addresses outside the mesh.
-    hint = "" if is_member and trace["notes"] else _hint(verdict, result["tried"], is_member)
+    hint = "" if is_member and trace["notes"] else _failure_hint(verdict, result["tried"], is_member)
     return {**result, "notes": notes + trace["notes"], "hint": hint}
 
 
@@ -76,7 +76,7 @@ def _trace(ask: Ask, text: str) -> Trace | None:
     try:
         return ask(WHY({"destination": text}))
     except LocalError as error:
-        if error.problem.code in _NO_SINGLE_MACHINE:
+        if error.problem.code in _NOT_ONE_MACHINE_CODES:
             return None
         raise
 
@@ -90,7 +90,7 @@ def _single_tcp_port(text: str) -> int | None:
     return tcp[0].first if len(tcp) == 1 and tcp[0].first == tcp[0].last else None
 
 
-def _attempt(address: str, port: int) -> ConnectAttempt:
+def _try_connect(address: str, port: int) -> ConnectAttempt:
     attempt = ConnectAttempt(address=address, port=port, result="answers", error="")
     try:
         socket.create_connection((address, port), CONNECT_SECONDS).close()
@@ -103,7 +103,7 @@ def _attempt(address: str, port: int) -> ConnectAttempt:
     return attempt
 
 
-def _hint(verdict: Allowed, attempts: Sequence[ConnectAttempt], is_member: bool) -> str:
+def _failure_hint(verdict: Allowed, attempts: Sequence[ConnectAttempt], is_member: bool) -> str:
     """The possible causes if at least one attempt has failed. The sender cannot tell them apart."""
     target = verdict["to"] if is_member else attempts[0]["address"]
     results = {each["result"] for each in attempts}
@@ -125,7 +125,8 @@ def _hint(verdict: Allowed, attempts: Sequence[ConnectAttempt], is_member: bool)
             f"{target} responds at only one of its addresses; a firewall there or on this host may drop packets for "
             "the other"
         )
-    if is_member and any(":" in each["address"] and echoes(each["address"], _ECHO_SECONDS) for each in attempts):
+    ipv6_addresses = (each["address"] for each in attempts if ":" in each["address"])
+    if is_member and any(echoes(address, _PING_TIMEOUT_SECONDS) for address in ipv6_addresses):
         return (
             f"{target} answers pings, so a firewall there or on this host probably drops the packets for this port; "
             "allow the port for the mesh's interface in that firewall"

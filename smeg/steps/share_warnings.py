@@ -21,51 +21,52 @@ SITE_HAS_LOWER_PRIORITY = "site-comes-later"
 def share_warnings(
     networks: Sequence[str], site: str, others: Collection[ShareRow], routes: Collection[ListedRoute]
 ) -> list[Problem]:
-    """`networks` are the subnet and, optionally, its mapped subnet (1:1 NAT). `others` are the subnets that the other
-    members share. `routes` are this host's kernel routes to the subnet."""
+    """All warnings about a new share. `networks` are the subnet and, optionally, its mapped subnet (1:1 NAT). `others`
+    are the subnets that the other members share. `routes` are this host's kernel routes to the subnet."""
     shared, *mapped = map(ip_network, networks)
-    found = [*_default_route_warning(shared, routes)]
-    is_remote = bool(found)
+    warnings = [*_default_route_warning(shared, routes)]
+    is_off_link = bool(warnings)
     for mesh in sorted({row["mesh"] for row in others}):
         rows = [row for row in others if row["mesh"] == mesh]
-        found += _duplicate_warnings(shared, site, rows, is_remote)
+        warnings += _duplicate_warnings(shared, site, rows, is_off_link)
         # Another subnet router of the same site reaches the same hosts, so it does not compete.
-        competing = [row for row in rows if is_remote or row["site"] != site]
-        found += (warning for each in (shared, *mapped) for warning in _more_specific_warning(each, competing))
-    return found
+        competing = [row for row in rows if is_off_link or row["site"] != site]
+        warnings += (warning for each in (shared, *mapped) for warning in _more_specific_warning(each, competing))
+    return warnings
 
 
 def _default_route_warning(network: Network, routes: Collection[ListedRoute]) -> Iterator[Problem]:
     """Warn if only a default route (or a full-tunnel VPN) leads to the subnet. In a cloud, that may be intended."""
-    outside = (
-        each for each in routes if not each.interface.startswith(MESH_PREFIX) and each.interface != SINK_INTERFACE
-    )
-    usable = [each for each in outside if each.kind in ("unicast", "local") and not each.is_own]
+    non_mesh = (each for each in routes if not each.interface.startswith(MESH_PREFIX))
+    foreign = (each for each in non_mesh if each.interface != SINK_INTERFACE and not each.is_own)
+    usable = [each for each in foreign if each.kind in ("unicast", "local")]
     if usable and all(each.is_default_like for each in usable):
         message = f"this machine is not in {network}: only its default route leads there"
         yield Problem("only-default-route", message, "if the network is elsewhere, run `share` on a member in it")
 
 
-def _duplicate_warnings(network: Network, site: str, rows: Collection[ShareRow], is_remote: bool) -> Iterator[Problem]:
-    """Warn if other members share the same subnet. `is_remote`: this host reaches it only by its default route."""
-    same = [row for row in rows if ip_network(row["network"]) == network]
-    if not same:
+def _duplicate_warnings(
+    network: Network, site: str, rows: Collection[ShareRow], is_off_link: bool
+) -> Iterator[Problem]:
+    """Warn if other members share the same subnet. `is_off_link`: this host reaches it only by its default route."""
+    duplicates = [row for row in rows if ip_network(row["network"]) == network]
+    if not duplicates:
         return
-    first = min(row["site"] for row in same)
-    holders = [row for row in same if row["site"] == first]
-    names, mesh = _names(holders), holders[0]["mesh"]
+    winning_site = min(row["site"] for row in duplicates)
+    winning_routers = [row for row in duplicates if row["site"] == winning_site]
+    names, mesh = _names(winning_routers), winning_routers[0]["mesh"]
     # The warning about the default route has the better hint.
-    hint = "" if is_remote else _remedy(holders[0])
-    if network.version == 6 or first == site:
-        if is_remote:
+    hint = "" if is_off_link else _duplicate_hint(winning_routers[0])
+    if network.version == 6 or winning_site == site:
+        if is_off_link:
             message = f"members of {mesh} may then route {network} through this machine instead of {names}"
             yield Problem("displaces-share", message)
-    elif site < first:
+    elif site < winning_site:
         message = f"this takes {network} from {names}: the members of {mesh} then route it through this machine"
         yield Problem("displaces-share", message, hint)
     else:
         message = f"for the other members of {mesh}, {network} keeps leading to {names}"
-        if is_remote:
+        if is_off_link:
             message += ", but this machine then loses its route to it"
         yield Problem(SITE_HAS_LOWER_PRIORITY, message, hint)
 
@@ -81,16 +82,14 @@ def _more_specific_warning(network: Network, rows: Collection[ShareRow]) -> Iter
     if covering and is_new:
         wider = max(covering, key=lambda each: each.prefixlen)
         names, mesh = _names(covering[wider]), covering[wider][0]["mesh"]
-        message = (
-            f"this takes {network} out of {wider} of {names}: the members of {mesh} then route it through this machine"
-        )
-        yield Problem("displaces-share", message)
+        consequence = f"the members of {mesh} then route it through this machine"
+        yield Problem("displaces-share", f"this takes {network} out of {wider} of {names}: {consequence}")
 
 
 def _names(rows: Collection[ShareRow]) -> str:
     return " and ".join(sorted({row["name"] for row in rows}))
 
 
-def _remedy(holder: ShareRow) -> str:
-    same_site = f"if both machines are in one network, add `--site {holder['site']}`"
+def _duplicate_hint(router: ShareRow) -> str:
+    same_site = f"if both machines are in one network, add `--site {router['site']}`"
     return f"{same_site}; otherwise each site is reached by its mapped subnet, which `smeg-cli shares` shows"

@@ -27,7 +27,7 @@ PUBLISH_TIMEOUT = 10.0
 """Seconds to wait until a new share is published."""
 WITHHELD_TIMEOUT = 2.0
 """Seconds to keep waiting while the daemon withholds the advertisement, because its reason may be stale."""
-_ANY_PORT = 9
+_ANY_PORT = 9  # For a route lookup by `connect`. No packet is sent.
 
 
 class RouterRoute(TypedDict):
@@ -68,24 +68,16 @@ def share_network(
     networks = [net, mapped_subnet] if mapped_subnet else [net]
     existing = ask(SHARES({"networks": networks}))
     status = ask(STATUS({}))
-    own = str(status["node"])
+    own_id = str(status["node"])
     meshes = _exporting_meshes(existing["meshes"], net, both_ways=both_ways)
     site_label = label_or_text(site or str(status["name"]))
-    for row in existing["shares"]:
-        is_same_network = (row["network"], row["site"]) == (net, site_label)
-        if is_same_network and row["node"] != own and site is None:
-            message = f"another node called {site_label} already shares {net}"
-            hint = f"if it is the same network, add `--site {site_label}`; otherwise, choose another site"
-            raise LocalError("site-unclear", message, hint)
-        if not is_same_network and mapped_subnet and mapped_subnet in (row["network"], row["range"]):
-            message = f"{mapped_subnet} already leads to {row['network']} at {row['site'] or row['name']}"
-            raise LocalError("range-taken", message, "choose other addresses with --as")
-    present = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
+    _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=site is not None)
+    shares = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
-    warnings = share_warnings(networks, site_label, [row for row in present if row["node"] != own], routes)
-    sites = [row["site"] or site_label for row in present if (row["node"], row["network"]) == (own, net)]
-    warn(warnings, site_label not in sites)
-    expected = _obtain_permission(ask, meshes, own, networks)
+    warnings = share_warnings(networks, site_label, [row for row in shares if row["node"] != own_id], routes)
+    own_sites = [row["site"] or site_label for row in shares if (row["node"], row["network"]) == (own_id, net)]
+    warn(warnings, site_label not in own_sites)
+    permitted = _obtain_permission(ask, meshes, own_id, networks)
     saved = ask(
         SHARE(
             {
@@ -97,23 +89,39 @@ def share_network(
             }
         )
     )
-    changed = saved.get("changed", True) or not all(row["may_share"] for row in expected)
+    changed = saved.get("changed", True) or not all(row["may_share"] for row in permitted)
     # Match the options too, because the row of an earlier `share` may still be listed. IPv6 rows have no site.
-    details = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
-    details |= {"both_ways": both_ways} | ({"range": mapped_subnet} if mapped_subnet else {})
-    rows, withheld = _await_rows(ask, {"node": own, "network": net, **details}, len(expected))
-    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else []
-    published = [mesh for mesh in expected if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
+    options = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
+    options |= {"both_ways": both_ways} | ({"range": mapped_subnet} if mapped_subnet else {})
+    rows, withheld = _await_rows(ask, {"node": own_id, "network": net, **options}, len(permitted))
+    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(permitted) else []
+    to_route = [mesh for mesh in permitted if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
     return {
         "shares": rows,
         "problems": problems,
         "warnings": [*map(problem_row, warnings), *_container_problems(ask, net)],
-        "router_routes": _router_routes(net, published),
+        "router_routes": _router_routes(net, to_route),
         "changed": changed,
     }
 
 
+def _check_no_conflict(
+    rows: Sequence[ShareRow], own_id: str, net: str, mapped_subnet: str, site: str, *, is_site_explicit: bool
+) -> None:
+    """Raise `LocalError` if the default site name collides with another node's, or if the mapped subnet is taken."""
+    for row in rows:
+        is_same_network = (row["network"], row["site"]) == (net, site)
+        if is_same_network and row["node"] != own_id and not is_site_explicit:
+            message = f"another node called {site} already shares {net}"
+            hint = f"if it is the same network, add `--site {site}`; otherwise, choose another site"
+            raise LocalError("site-unclear", message, hint)
+        if not is_same_network and mapped_subnet and mapped_subnet in (row["network"], row["range"]):
+            message = f"{mapped_subnet} already leads to {row['network']} at {row['site'] or row['name']}"
+            raise LocalError("range-taken", message, "choose other addresses with --as")
+
+
 def _exporting_meshes(meshes: list[MeshOfShare], net: str, *, both_ways: bool) -> list[MeshOfShare]:
+    """The meshes into which `exportRoutes` lets this node advertise the subnet. Raises `LocalError` if none does."""
     if not meshes:
         raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
     if both_ways and "ipv4_network" not in meshes[0]:
@@ -125,12 +133,12 @@ def _exporting_meshes(meshes: list[MeshOfShare], net: str, *, both_ways: bool) -
     raise LocalError("share-not-exported", f"exportRoutes keeps {net} out of every mesh", hint)
 
 
-def _obtain_permission(ask: Ask, meshes: list[MeshOfShare], own: str, networks: list[str]) -> list[MeshOfShare]:
+def _obtain_permission(ask: Ask, meshes: list[MeshOfShare], own_id: str, networks: list[str]) -> list[MeshOfShare]:
     """Grant this node the networks wherever it is an admin. Returns the meshes that now allow them, at least one."""
-    if allowed := [row for row in meshes if row["may_share"] or try_grant(ask, row["id"], own, networks)]:
+    if allowed := [row for row in meshes if row["may_share"] or try_grant(ask, row["id"], own_id, networks)]:
         return allowed
     options = " ".join(f"--prefix {each}" for each in networks)
-    hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], own, options)
+    hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], own_id, options)
     raise LocalError("share-not-allowed", f"this node may not share {networks[0]} yet", hint)
 
 
@@ -151,7 +159,7 @@ def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[lis
 
 
 def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> list[ProblemRow]:
-    """At least one problem. A problem in `status` has no field for its subnet, so the message has to be searched."""
+    """Why the subnet is not advertised. A problem in `status` has no subnet field, so its message is searched."""
     if found := [each for each in ask(STATUS({})).get("problems", []) if mentions_subnet(each["message"], net)]:
         return found
     reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]

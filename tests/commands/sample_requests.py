@@ -46,7 +46,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield from (
         (each.name, {})
         for each in COMMANDS
-        if each.effect == "shows" and each.name not in ("why", "evicted", "rules-check", "identify")
+        if each.effect == "read" and each.name not in ("why", "evicted", "rules-check", "identify")
     )
     yield "why", {"destination": "two"}
     yield "why", {"destination": "two", "port": "ssh"}

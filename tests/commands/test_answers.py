@@ -30,8 +30,8 @@ def check(daemon: Daemon, name: str, arguments: Mapping[str, Any]) -> Command[An
     command.complete(answer)
     # The conversion refuses a missing or wrong field, and drops one that is not declared.
     assert msgspec.convert(answer, command.answer) == answer, name
-    assert command.effect == "shows" or answer["changed"], name
-    if command.effect == "changes":
+    assert command.effect == "read" or answer["changed"], name
+    if command.effect == "update":
         try:
             outcome = call(daemon.socket, name, arguments, 60.0)["changed"]
         except LocalError as error:

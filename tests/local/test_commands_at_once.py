@@ -41,7 +41,7 @@ def in_turn(names: Sequence[str], seed: int, order: Sequence[int]) -> Outcome:
 
 
 def test_every_changing_command_has_a_request() -> None:
-    changing = [each for each in COMMANDS if each.effect != "shows"]
+    changing = [each for each in COMMANDS if each.effect != "read"]
     assert not [each.name for each in changing if each.actor == "mesh" and each.name in ABOUT_THE_HOST]
     assert {each.name for each in changing} - ABOUT_THE_HOST == {each.command for each in REQUESTS.values()}
 

@@ -33,18 +33,18 @@ FILE_TYPE = "history"
 class _FileFields(TypedDict, total=False):
     """The fields that --verify and --export add."""
 
-    invalid: int
+    invalid: int  # The number of documents that fail verification.
     file: str
 
 
 @click.command()
 @click.argument("mesh", type=MESH, required=False)
-@click.option("--export", "target", type=click.Path(path_type=Path), metavar="FILE",
+@click.option("--export", "export_to", type=click.Path(path_type=Path), metavar="FILE",
               help="Also save the signed documents of the history in FILE.")  # fmt: skip
-@click.option("--verify", "source", type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE",
+@click.option("--verify", "to_verify", type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE",
               help="Verify and show a file from --export; this works without smeg-node.")  # fmt: skip
 @with_settings
-def history(settings: CliSettings, mesh: str | None, target: Path | None, source: Path | None) -> int:
+def history(settings: CliSettings, mesh: str | None, export_to: Path | None, to_verify: Path | None) -> int:
     """Show the audit log: joins, evictions and changes by admins.
 
     Each line has the time of a change, and who signed it. The log covers members, devices, admins, tags, access rules,
@@ -53,18 +53,18 @@ def history(settings: CliSettings, mesh: str | None, target: Path | None, source
     The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is invalid.
     """
     file_fields: _FileFields = {}
-    if source is not None:
-        if target is not None:
+    if to_verify is not None:
+        if export_to is not None:
             raise click.UsageError("--verify reads a file, and --export writes one: use one of them")
-        result, invalid = verify_history(source, mesh)
+        result, invalid = verify_history(to_verify, mesh)
         file_fields["invalid"] = invalid
     else:
         mesh = only_mesh(settings) if mesh is None else mesh
-        result = settings.ask(HISTORY({"mesh": mesh, "documents": target is not None}))
-    if target is not None:
-        with new_file(target, PRIVATE) as write:
+        result = settings.ask(HISTORY({"mesh": mesh, "documents": export_to is not None}))
+    if export_to is not None:
+        with new_file(export_to, PRIVATE) as write:
             write(orjson.dumps({"smegmesh": FILE_TYPE, "mesh": result.get("mesh"), "documents": result["documents"]}))
-        file_fields["file"] = str(target)
+        file_fields["file"] = str(export_to)
     without_documents = {name: value for name, value in result.items() if name != "documents"}
     settings.show({**without_documents, **file_fields}, lambda _: _show_history(result, file_fields))
     return UNHEALTHY if result.get("missing") or file_fields.get("invalid") else 0

@@ -43,10 +43,10 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
         if admins.get("root") is not True:
             hint = "run this on the machine that created the mesh"
             raise LocalError("no-root-key", f"the root key of {mesh} is not on this node", hint)
-        secret = backups.read_passphrase(passphrase_file, confirm=True)
+        passphrase = backups.read_passphrase(passphrase_file, confirm=True)
         with backups.state_archive(settings, None) as (archive, _):
-            key = _root_key_in(archive, str(admins.get("mesh")))
-        write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), secret))
+            key = _extract_root_key(archive, str(admins.get("mesh")))
+        write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), passphrase))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))
     message = f"the root key of {mesh} is in {file}; keep it away from this machine"
     show_done(settings, {"file": str(file), "changed": True}, message)
@@ -54,7 +54,7 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
         report("next", f"`smeg-cli root forget {mesh}` deletes the key here")
 
 
-def _root_key_in(archive: bytes, mesh: str) -> str:
+def _extract_root_key(archive: bytes, mesh: str) -> str:
     """The root key of a mesh in base64, from a backup of this node."""
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         content = tar.extractfile(f"meshes/{mesh}/root.key")

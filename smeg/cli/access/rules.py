@@ -1,7 +1,8 @@
 """Implements `smeg-cli rules`, which shows, checks and changes the access rules (ACL) of a mesh.
 
 The daemon parses the rules and computes their effect. A "trial" is a commit-confirmed change, which is rolled back
-unless it is confirmed in time. "Lost" rules were overridden by another admin's concurrent change.
+unless it is confirmed in time. "Lost" rules were overridden by another admin's concurrent change. In responses,
+`gone` lists the names in the rules whose members have left, and `moved` those that now belong to another machine.
 """
 
 from __future__ import annotations
@@ -122,25 +123,24 @@ def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replac
     `smeg-cli rules --help` has an example of FILE. The command first shows who loses and gains access, and names the
     members that cannot enforce rules. The exit status is 3 if FILE has errors, or if this host cannot load the rules.
     """
-    status = _try_apply(
-        settings, file, {"mesh": mesh, "text": _read_rules(file), "replace": replace, "trial": trial}, yes
-    )
+    request = ApplyRulesRequest(mesh=mesh, text=_read_rules(file), replace=replace, trial=trial)
+    status = _try_apply(settings, file, request, yes)
     return UNHEALTHY if status is None else status
 
 
-def _try_apply(settings: CliSettings, name: str, arguments: ApplyRulesRequest, yes: bool) -> int | None:
-    """Validate, preview and apply the rules from the file `name`. Returns the exit status, or None if the text has
+def _try_apply(settings: CliSettings, file: str, arguments: ApplyRulesRequest, yes: bool) -> int | None:
+    """Validate, preview and apply the rules from the file `file`. Returns the exit status, or None if the text has
     errors, so that `edit` can reopen the editor."""
     mesh = arguments["mesh"]
     result = check_rules(settings, mesh, arguments["text"])
     if result["mistakes"]:
-        settings.show(result, lambda _: _show_diagnostics(name, result))
+        settings.show(result, lambda _: _show_diagnostics(file, result))
         return None
     if settings.machine_format is None:
-        _show_preview(name, result)
+        _show_preview(file, result)
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
-    is_interactive = not yes and sys.stdin.isatty() and name != "-"
+    is_interactive = not yes and sys.stdin.isatty() and file != "-"
     risks = [f"{each} now means a different machine than in the current rules" for each in result["moved"]]
     if result["blocks_everything"]:
         risks.append("these rules allow nothing")
@@ -326,8 +326,8 @@ def _show_status(result: RulesInForce) -> None:
 
 def _show_conflict(result: RulesInForce) -> None:
     for name in result["lost_by"]:
-        see = "`smeg-cli rules show --lost` prints them"
-        print_labelled("note", f"{name} signed other rules meanwhile; those rules are not in force; {see}", "yellow")
+        note = f"{name} signed other rules meanwhile; those rules are not in force"
+        print_labelled("note", f"{note}; `smeg-cli rules show --lost` prints them", "yellow")
 
 
 def _show_diagnostics(file: str, result: CheckedRules) -> None:

@@ -24,7 +24,7 @@ _TIMED_OUT = Problem(
 
 def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
     """Wait until this host enforces `version` or later. Returns None, or why it does not. Raises `LocalError`."""
-    began = time.monotonic()
+    start = time.monotonic()
     for _ in poll_for(LOAD_TIMEOUT_SECONDS):
         rules, status = ask(RULES({"mesh": mesh})), ask(STATUS({"mesh": mesh}))
         if (rules.get("highest") or rules["version"]) < version:
@@ -34,6 +34,6 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
         problem = next((Problem(row["code"], row["message"], row["hint"]) for row in failures), None)
         if problem is None and (state == "enforced" or rules["text"] is None):
             return None
-        if problem is not None and time.monotonic() - began > STALE_PROBLEM_SECONDS:
+        if problem is not None and time.monotonic() - start > STALE_PROBLEM_SECONDS:
             return problem
     return _TIMED_OUT

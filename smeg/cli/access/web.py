@@ -50,14 +50,14 @@ def _api_options(command: _F) -> _F:
     return command
 
 
-def _api_overrides() -> dict[str, Any]:
+def _explicit_api_options() -> dict[str, Any]:
     return dict(click.get_current_context().meta.get(_META_KEY, {}))
 
 
 def _api(settings: CliSettings) -> ApiClient:
-    own_file = state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
-    file = _api_overrides().get("token_file", API_TOKEN_FILE if api_service() else own_file)
-    return ApiClient(_api_overrides().get("port", API_PORT), file, settings.timeout_or(_TIMEOUT_SECONDS))
+    default_file = state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
+    file = _explicit_api_options().get("token_file", API_TOKEN_FILE if api_service() else default_file)
+    return ApiClient(_explicit_api_options().get("port", API_PORT), file, settings.timeout_or(_TIMEOUT_SECONDS))
 
 
 @click.group(invoke_without_command=True, subcommand_metavar="[COMMAND]")
@@ -78,7 +78,7 @@ def web(settings: CliSettings, mesh: str | None) -> None:
     # mesh, or on a machine that is down.
     mesh = settings.ask(CONVERGE({"mesh": _only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
     has_systemd = api_service() is not None
-    if has_systemd and not _api_overrides():
+    if has_systemd and not _explicit_api_options():
         serve_api(settings)
     try:
         link: WebLink = _api(settings).request("POST", f"/meshes/{mesh}/web-links")
@@ -127,8 +127,8 @@ def _show_state(state: WebState) -> None:
         show_table(("ID", "NAME", "ADDRESS", "SIGNED IN", "ENDS"), cells, ("ADDRESS",))
     else:
         report("note", "no browser is signed in; `smeg-cli web` prints a link")
-    pages = " and ".join(state["pages"])
-    report("note", f"the web UI is served at {pages}" if pages else "the web UI is not served in any mesh")
+    urls = " and ".join(state["pages"])
+    report("note", f"the web UI is served at {urls}" if urls else "the web UI is not served in any mesh")
 
 
 @web.command()

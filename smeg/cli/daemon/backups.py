@@ -35,8 +35,7 @@ from smeg.steps.configuring import load_config
 from smeg.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
-_MAX_ATTEMPTS = 3
-"""How often the user is prompted for the passphrase."""
+_MAX_PASSPHRASE_PROMPTS = 3
 
 passphrase_option = click.option(
     "--passphrase-file", metavar="FILE",
@@ -56,9 +55,9 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
     or evict. `smeg-cli restore FILE` restores the backup.
     """
     with new_file(file, PRIVATE) as write:
-        secret = read_passphrase(passphrase_file, confirm=True)
+        passphrase = read_passphrase(passphrase_file, confirm=True)
         with state_archive(settings, config_file) as (archive, confirm_written):
-            write(seal(archive, secret))
+            write(seal(archive, passphrase))
             with suppress(LocalError):
                 # If this fails the backup is still complete, but `status` keeps asking for one.
                 confirm_written()
@@ -85,13 +84,12 @@ def restore(
     as_owner(folder, lambda: _lock(folder).close(), object)
     archive = decrypt_with_passphrase(ciphertext, passphrase_file)
     names, old_state = as_owner(folder, lambda: _restore(folder, archive, replace), tuple[tuple[str, ...], str | None])
-    settings.show(
-        {"meshes": list(names), "folder": str(folder), "set_aside": old_state, "changed": True}, _show_restored
-    )
+    result = {"meshes": list(names), "folder": str(folder), "set_aside": old_state, "changed": True}
+    settings.show(result, _show_restored)
 
 
 def _restore(folder: Path, archive: bytes, replace: bool) -> tuple[tuple[str, ...], str | None]:
-    """Returns the names of the restored meshes, and the folder to which `replace` has moved the previous state."""
+    """Unpack a backup. Returns the names of its meshes, and the folder to which `replace` has moved the old state."""
     moved: list[Path] = []
     with closing(_lock(folder)):
         names = restore_archive(folder, archive, (lambda: moved.append(set_aside(folder))) if replace else None)
@@ -178,13 +176,13 @@ def read_encrypted(file: Path, command: str) -> bytes:
     except OSError as error:
         message = f"cannot read {file}: {error.strerror}"
         raise LocalError("file-failed", message, f"give a file from `smeg-cli {command}`") from None
-    check(ciphertext)
+    check(ciphertext)  # Reject a file of another format before the passphrase is asked for.
     return ciphertext
 
 
 def decrypt_with_passphrase(ciphertext: bytes, passphrase_file: str | None) -> bytes:
     """Decrypt a file's contents, and prompt again after a wrong passphrase. Raises `LocalError`."""
-    retries = _MAX_ATTEMPTS - 1 if passphrase_file is None else 0
+    retries = _MAX_PASSPHRASE_PROMPTS - 1 if passphrase_file is None else 0
     for _ in range(retries):
         try:
             return unseal(ciphertext, read_passphrase(passphrase_file, confirm=False))

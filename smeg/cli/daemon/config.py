@@ -1,4 +1,5 @@
-"""Implements `smeg-cli config`, which generates or validates the daemon's configuration file."""
+"""Implements `smeg-cli config`, which generates or validates the daemon's configuration file, and translates
+the file of smegd (smegmesh's predecessor)."""
 
 from __future__ import annotations
 

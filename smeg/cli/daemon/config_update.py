@@ -79,6 +79,7 @@ def _updated_text(path: Path, values: Mapping[str, str], mesh: MeshName | None) 
 
 def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: str) -> str:
     """`text` with one key set in the mesh's entry under `meshes:`. Raises `LocalError` if that would break the YAML."""
+    # An existing entry may be keyed by the mesh's id or by its name.
     entries = {entry: entry for entry in parse(text, str(path), default_config()).meshes}
     entry = entry_for_mesh(entries, mesh["id"], mesh["name"]) or mesh["name"]
     updated = with_mesh_key(text, entry, name, value)

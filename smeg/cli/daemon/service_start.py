@@ -29,7 +29,8 @@ def install(settings: CliSettings, api: bool) -> None:
     """
     result = ensure_running(settings)
     if api:
-        result["changed"] |= not ((running := api_service()) and running.is_running)
+        was_running = (manager := api_service()) is not None and manager.is_running
+        result["changed"] |= not was_running
         result["api"] = serve_api(settings)
     settings.show(result, _show_installed)
 
@@ -58,7 +59,8 @@ def allow(settings: CliSettings, user: str) -> None:
     """
     require_root("add a user to a group")
     changed = not is_listed(user, VIEWERS)
-    if add_to_group(user, VIEWERS) and not is_down() and daemon_answers(settings):
+    is_new_group = add_to_group(user, VIEWERS)
+    if is_new_group and not is_down() and daemon_answers(settings):
         # The daemon looks up the group only when it starts.
         restart_daemon(settings)
     message = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
@@ -74,7 +76,8 @@ def serve_api(settings: CliSettings) -> dict[str, str]:
     manager = api_service()
     if manager is None:
         raise LocalError("needs-systemd", "this machine does not use systemd", "run `smeg-api` directly instead")
-    if make_api_user():
+    is_new_user = make_api_user()
+    if is_new_user:
         # The daemon looks up the group of smeg-api only when it starts.
         restart_daemon(settings)
     manager.start()

@@ -29,9 +29,8 @@ MAX_PINGED = 8
 
 @click.command()
 @click.argument("node", type=NODE_OR_DEVICE)
-@click.option(
-    "-c", "--count", type=BoundedInt(1, 10000), default=3, show_default=True, help="How many packets to send."
-)
+@click.option("-c", "--count", type=BoundedInt(1, 10000), default=3, show_default=True,
+              help="How many packets to send.")  # fmt: skip
 @with_settings
 def ping(settings: CliSettings, node: str, count: int) -> int:
     """Ping a machine, and show whether the path is direct or relayed.

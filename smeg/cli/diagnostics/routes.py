@@ -8,29 +8,11 @@ import sys
 import click
 
 from smeg.cli.monitoring.members import path_fields
-from smeg.cli.output import (
-    Cell,
-    ago,
-    cell_text,
-    print_labelled,
-    print_message,
-    sanitise,
-    show_fields,
-    show_rows,
-)
+from smeg.cli.output import Cell, ago, cell_text, print_labelled, print_message, sanitise, show_fields, show_rows
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, MeshArgument, mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.routes import (
-    PLAN,
-    ROUTES,
-    WHY,
-    InterfacePlan,
-    PeerRow,
-    RouteList,
-    RouteRow,
-    Trace,
-)
+from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
 from smeg.commands.rules import ALLOWED, Allowed, Connection
 from smeg.steps.port_probe import PortProbeResult, probe_port
 
@@ -176,18 +158,18 @@ def _show_path_details(result: Trace) -> None:
 def show_allowed(result: Allowed) -> None:
     """Print whether the access rules allow a connection, and why. Version 0 means that the mesh has no rules."""
     pair = f"{result['from']} to {result['to']}"
-    reached = f"{result['from']} reaches {result['services']} there"
+    services_note = f"{result['from']} reaches {result['services']} there"
     label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
     if result.get("reason"):
-        why = f"because {result['reason']}"
+        reason = f"because {result['reason']}"
     elif not result["version"]:
-        why = f"because {result['mesh']} has no rules"
+        reason = f"because {result['mesh']} has no rules"
     elif result["allowed"]:
-        why = f"by line {result['line']} of the rules: {sanitise(result['rule'])}"
+        reason = f"by line {result['line']} of the rules: {sanitise(result['rule'])}"
     else:
-        why = "because no rule allows it"
-    print_labelled(label, f"{pair}, {why}", colour)
-    for note in (*result.get("notes", ()), *([reached] if result["version"] else [])):
+        reason = "because no rule allows it"
+    print_labelled(label, f"{pair}, {reason}", colour)
+    for note in (*result.get("notes", ()), *([services_note] if result["version"] else [])):
         print_labelled("note", note, "cyan")
 
 

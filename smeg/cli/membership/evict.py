@@ -24,7 +24,7 @@ from smeg.steps.polling import poll_until
 
 APPLY_TIMEOUT_SECONDS = 30.0
 MAX_NAMES_SHOWN = 20
-_NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
+_WHY_NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
     "waiting": "not yet",
     "unreached": "not reached; they will learn of it when they are back",
     "unknown": "cannot confirm it, because they run an older version",
@@ -65,14 +65,14 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     return UNHEALTHY if progress and progress["waiting"] else 0
 
 
-def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], start: float) -> EvictionProgress | None:
+def _await_applied(settings: CliSettings, mesh: str, keys: Iterable[str], start: float) -> EvictionProgress | None:
     """Poll until all members have removed their tunnels to these WireGuard keys, or until the timeout. Returns the last
     progress report, or None if there are no keys."""
     deadline = start + settings.timeout_or(APPLY_TIMEOUT_SECONDS)
     progress = None
-    for tunnel in tunnels:
+    for key in keys:
         for _ in poll_until(deadline):
-            progress = settings.ask(EVICTION_PROGRESS({"mesh": mesh, "wireguard": tunnel}))
+            progress = settings.ask(EVICTION_PROGRESS({"mesh": mesh, "wireguard": key}))
             if not progress.get("waiting"):
                 break
         else:
@@ -81,9 +81,8 @@ def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], sta
 
 
 def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProgress | None, seconds: float) -> None:
-    evicted_text = name_and_id(
-        result.get("evicted") or node, result.get("node") or result.get("peer"), "peer" in result
-    )
+    name, node_id = result.get("evicted") or node, result.get("node") or result.get("peer")
+    evicted_text = name_and_id(name, node_id, is_device="peer" in result)
     report("done", f"evicted {evicted_text} from {mesh}")
     for token in result.get("ended_tokens", ()):
         report("warning", f"this also cancelled the token {token}, which still had uses left")
@@ -92,7 +91,7 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
         report("hint", f"`smeg-cli invite` creates a new one; {alternative}")
     if progress is not None:
         report("applied", f"after {round(seconds, 2):g} s by {names_of(progress['applied'])}")
-        for kind, explanation in _NOT_APPLIED.items():
+        for kind, explanation in _WHY_NOT_APPLIED.items():
             if progress.get(kind):
                 report(kind, f"{names_of(progress[kind])} ({explanation})")
     admitted = result.get("guests", [])
@@ -100,8 +99,7 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
         if names := names_of(row for row in admitted if row.get("stays") is stays):
             report("admitted", f"{explanation}: {names}")
     if any(row.get("stays") is True for row in admitted):
-        evicted = short_id(result, "node")
-        report("hint", f"`smeg-cli evict {mesh} {evicted} --with-guests` removes them too")
+        report("hint", f"`smeg-cli evict {mesh} {short_id(result, 'node')} --with-guests` removes them too")
     for warning in result.get("warnings", ()):
         report_with_hint("warning", warning)
 
@@ -134,22 +132,22 @@ def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: 
 
 def _show_forgotten(arguments: ForgetRequest, result: Forgotten) -> None:
     if result["changed"]:
-        report("done", f"forgot {_some_names(result['forgotten'])} in {arguments['mesh']}")
+        report("done", f"forgot {_truncated_names(result['forgotten'])} in {arguments['mesh']}")
     elif result["forgotten"]:
-        report("note", f"this would forget {_some_names(result['forgotten'])}")
+        report("note", f"this would forget {_truncated_names(result['forgotten'])}")
     elif "node" in arguments:
         report("note", f"{arguments['node']} is forgotten already")
     else:
         report("note", "nobody was forgotten; `smeg-cli members --wide` shows how long members have been offline")
     if result["admins"]:
-        report("note", f"offline admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
+        report("note", f"offline admins stay until `smeg-cli admin remove`: {_truncated_names(result['admins'])}")
     if result["older"]:
-        report("note", f"older versions keep listing them as offline: upgrade {_some_names(result['older'])}")
+        report("note", f"older versions keep listing them as offline: upgrade {_truncated_names(result['older'])}")
     for warning in result.get("warnings", ()):
         report_with_hint("warning", warning)
 
 
-def _some_names(rows: list[NodeName]) -> str:
+def _truncated_names(rows: list[NodeName]) -> str:
     more = len(rows) - MAX_NAMES_SHOWN
     shown = ", ".join(name_and_id(row["name"], row["node"]) for row in rows[:MAX_NAMES_SHOWN])
     return shown + (f" and {more} more" if more > 0 else "")

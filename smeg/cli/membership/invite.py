@@ -32,9 +32,8 @@ from smeg.steps.inviting import CODE_SECONDS, fetch_tokens, new_code, new_token_
 @click.option("--code", "as_code", is_flag=True,
               help="Create a short code that is easy to type. It works once, for ten minutes.")  # fmt: skip
 @click.option("--qr", is_flag=True, help="Show the short code as a QR code, too.")
-@click.option(
-    "--uses", type=BoundedInt(1), default=1, show_default=True, help="How many nodes can join with the token."
-)
+@click.option("--uses", type=BoundedInt(1), default=1, show_default=True,
+              help="How many nodes can join with the token.")  # fmt: skip
 @click.option("--expires", type=Duration(LIFETIME), default=f"{TOKEN_HOURS}h", show_default=True,
               help="How long the token is valid, such as 10m or 7d.")  # fmt: skip
 @click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,

@@ -44,11 +44,9 @@ LEFTOVER_TIMEOUT = 0.1
 """Seconds without input after which the pasted text is complete."""
 _LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
 _CONTAINS_TOKEN = re.compile(r"smeg\d+\.")
-_CONTROL_D = b"\x04"
-"""End of input."""
-_CONTROL_U = b"\x15"
-"""Discards the input so far."""
-_LOCAL_MODES = 3
+_CONTROL_D = b"\x04"  # Ends the input.
+_CONTROL_U = b"\x15"  # Discards the input so far.
+_LFLAG_INDEX = 3
 """The index of `lflag` in the attributes of a terminal."""
 
 
@@ -81,8 +79,8 @@ def read_invitation(source: str | None) -> str | Code:
 
 
 def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
-    """Whether one of `members` has the primary address in `code`. The LAN address in a code is ignored, because many
-    home networks use the same ones."""
+    """Whether one of `members` has issued `code`, judging by the code's primary address. Its LAN address is ignored,
+    because many home networks use the same ones."""
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
     return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
@@ -92,10 +90,10 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
     """Warn if this node was a member already, and its tags differ from those in the token."""
     if tags is None:
         return
-    of_token, of_member = (
+    token_tags, member_tags = (
         f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"])
     )
-    report("warning", f"the token has {of_token}, but this machine is a member already and still has {of_member}")
+    report("warning", f"the token has {token_tags}, but this machine is a member already and still has {member_tags}")
     changes = {"grant": set(tags["token"]) - set(tags["member"]), "revoke": set(tags["member"]) - set(tags["token"])}
     name = name_for_command(ask, mesh, tags["node"])
     commands = [
@@ -175,7 +173,7 @@ def _terminal_without_echo() -> Iterator[int]:
         saved = termios.tcgetattr(terminal)
         attributes = termios.tcgetattr(terminal)
         # In canonical mode, the terminal would truncate a long token to 4095 characters.
-        attributes[_LOCAL_MODES] &= ~(termios.ECHO | termios.ICANON)
+        attributes[_LFLAG_INDEX] &= ~(termios.ECHO | termios.ICANON)
         termios.tcsetattr(terminal, termios.TCSADRAIN, attributes)
         try:
             yield terminal
@@ -192,10 +190,10 @@ def _read_pasted(terminal: int) -> bytes:
         between_lines = data.endswith((b"\n", b"\r"))
         if not select.select([terminal], [], [], NEXT_LINE_TIMEOUT if between_lines else None)[0]:
             break
-        piece = os.read(terminal, 4096)
-        data = (data + piece).rpartition(_CONTROL_U)[2]
+        chunk = os.read(terminal, 4096)
+        data = (data + chunk).rpartition(_CONTROL_U)[2]
         empty_line = not data.strip() and data.endswith((b"\n", b"\r"))
-        if not piece or _CONTROL_D in piece or empty_line or _is_complete(data):
+        if not chunk or _CONTROL_D in chunk or empty_line or _is_complete(data):
             break
     for _ in range(MAX_INPUT_BYTES // 4096):
         # Text after the token must not reach the shell either.

@@ -9,15 +9,7 @@ from smeg.cli.output import Cell, Row, labelled_fields, short_id, show_fields, s
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.meshes import (
-    ACCEPT_LOSS,
-    LEAVE_MESH,
-    LIST_MESHES,
-    AcceptedLoss,
-    JoinedMesh,
-    LeftMesh,
-    MeshList,
-)
+from smeg.commands.meshes import ACCEPT_LOSS, LEAVE_MESH, LIST_MESHES, AcceptedLoss, JoinedMesh, LeftMesh, MeshList
 
 
 @click.command("list-meshes")
@@ -50,7 +42,7 @@ def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> None:
     The other members are informed, and the keys of this node are deleted. But if this node has the root key or an admin
     key of the mesh, that key stays on disk, and the command prints where.
     """
-    warn_of_losses(settings, mesh, None, yes)
+    warn_of_losses(settings, mesh, node=None, yes=yes)
     settings.show(settings.ask(LEAVE_MESH({"mesh": mesh})), lambda result: _show_left(mesh, result))
 
 

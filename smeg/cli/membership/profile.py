@@ -11,14 +11,7 @@ from smeg.cli.program import UsageErrorWithHint, report, show_done, with_setting
 from smeg.cli.settings import CliSettings
 from smeg.commands.details import SHOW
 from smeg.commands.node import RENAME, Renamed
-from smeg.commands.profile import (
-    DELETE_SERVICE,
-    PUT_ALIAS,
-    PUT_DESCRIPTION,
-    SET_SERVICE,
-    OwnService,
-    ServiceProtocol,
-)
+from smeg.commands.profile import DELETE_SERVICE, PUT_ALIAS, PUT_DESCRIPTION, SET_SERVICE, OwnService, ServiceProtocol
 from smeg.dns_labels import label_or_text
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.errors import SmegError
@@ -45,7 +38,7 @@ def rename(settings: CliSettings, name: str) -> None:
 
 
 def _how_to_rename(settings: CliSettings, old: str, extra: list[str]) -> str:
-    """The hint for a user who typed `rename OLD NEW`, depending on what `OLD` is. `given_name` is a DNS record."""
+    """The hint for a user who typed `rename OLD NEW`. `OLD` is a device, a DNS record (`given_name`) or a member."""
     new = shlex.quote(extra[-1])
     command = f"`smeg-cli rename {new}`"
     try:

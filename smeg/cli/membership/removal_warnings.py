@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable
-from typing import Any, TypeVar
 
 import click
 
@@ -13,12 +11,10 @@ from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.steps.removal_impact import removal_warnings
 
-_F = TypeVar("_F", bound=Callable[..., Any])
-
 CANCEL_WINDOW_SECONDS = 5.0
 """Seconds in which the user can cancel the command."""
 
-yes_option: Callable[[_F], _F] = click.option(
+yes_option = click.option(
     "--yes", is_flag=True, help="Do not ask or pause, even if the mesh would lose its last admin or its root key."
 )
 

@@ -17,8 +17,7 @@ from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.errors import LocalError
 from smeg.steps.polling import poll_until
 
-_TIMEOUT = 60.0
-"""Seconds for the whole command."""
+_TIMEOUT_SECONDS = 60.0
 _PING_TIMEOUT_SECONDS = 1.0
 
 
@@ -36,14 +35,14 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     address keeps working for a while. An admin has to be online. The command waits until members answer at the new
     address.
     """
-    deadline = time.monotonic() + settings.timeout_or(_TIMEOUT)
+    deadline = time.monotonic() + settings.timeout_or(_TIMEOUT_SECONDS)
     if end_old:
         rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "end_old": True}))
         _await_old_key_revoked(settings, mesh, rotation, deadline)
         message = f"the old address {rotation.get('former')} no longer works in {rotation.get('mesh')}"
         show_done(settings, rotation, message)
         return 0
-    # Choose the members first: the rotation restarts the mesh, which resets its failure detector.
+    # Choose the members first: the rotation restarts this node's actors for the mesh, and so its failure detector.
     members = dict(list(_members_not_offline(settings, mesh).items())[:MAX_PINGED])
     rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
     _await_new_address(settings, rotation, deadline)
@@ -107,7 +106,7 @@ def _show_rotation(result: Rotated, row: MeshRow, unreachable: list[str]) -> Non
     if row.get("role") != "client":
         note += f", with UDP port {row.get('port')}: open that port in your firewall, too"
     report("note", note)
-    if old := result.get("only_new"):
-        report("note", f"older versions of smegmesh do not reach the old address any more: {', '.join(old)}")
+    if outdated := result.get("only_new"):
+        report("note", f"older versions of smegmesh do not reach the old address any more: {', '.join(outdated)}")
     if unreachable:
         report("silent", f"{', '.join(unreachable)} did not answer; run `smeg-cli doctor` to find out why")

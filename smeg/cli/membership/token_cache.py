@@ -52,8 +52,7 @@ def caching_token_on_failure(invitation: str | Code, arguments: JoinMeshRequest)
         if problem.code not in _TRANSIENT_CODES:
             remove_cached_token(invitation)
             raise
-        is_cached = try_cache_token(invitation, arguments)
-        if not is_cached:
+        if not try_cache_token(invitation, arguments):
             raise
         hint = f"{problem.hint}. Then run the same command again: on this machine the code works for an hour"
         raise LocalError(problem.code, problem.message, hint) from None
@@ -63,7 +62,7 @@ def caching_token_on_failure(invitation: str | Code, arguments: JoinMeshRequest)
 
 
 def try_cache_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
-    """Returns whether the token is cached. Only the token of a code is, because the user still has any other token."""
+    """Cache the token of a short code, and return whether that worked. The user still has any other token."""
     if not isinstance(invitation, Code):
         return False
     try:
@@ -95,10 +94,8 @@ def remove_cached_token(invitation: str | Code) -> None:
 def _cache_file(code: Code) -> Path:
     """Named by a hash of the code. Raises `LocalError` if the user has no home folder."""
     _, runtime_folder = default_folders(os.geteuid() == 0, os.environ)
-    return (
-        append_suffix(runtime_folder, "-codes")
-        / blake2b(f"{code.number}-{code.words}".encode(), digest_size=8).hexdigest()
-    )
+    name = blake2b(f"{code.number}-{code.words}".encode(), digest_size=8).hexdigest()
+    return append_suffix(runtime_folder, "-codes") / name
 
 
 def _has_expired(path: Path) -> bool:

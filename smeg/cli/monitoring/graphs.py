@@ -13,23 +13,25 @@ from smeg.cli.settings import MACHINE_FORMATS, CliSettings
 from smeg.errors import LocalError
 from smeg.steps.graphs import IMAGE_FORMATS, TEXT_FORMATS, fetch_graph, graph_fields, render
 
+_GRAPH_FORMATS = (*TEXT_FORMATS, *IMAGE_FORMATS)
+
 
 @click.command("get-graph")
 @click.argument("meshes", type=MESH, metavar="[MESH]...", nargs=-1)
 @output_option("Write to a file, not to standard output.")
-@partial(with_settings, formats=(*TEXT_FORMATS, *IMAGE_FORMATS, *MACHINE_FORMATS))
+@partial(with_settings, formats=(*_GRAPH_FORMATS, *MACHINE_FORMATS))
 def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | None) -> None:
     """Draw the meshes, their members, routes and services.
 
     Without --format, the extension of FILE decides: .svg, .png, .dot or .mmd. The default is dot. SVG and PNG need
     Graphviz. JSON and YAML list the nodes and edges.
     """
-    kind = settings.format if settings.format in (*TEXT_FORMATS, *IMAGE_FORMATS) else _format_of(output)
+    output_format = settings.format if settings.format in _GRAPH_FORMATS else _format_by_extension(output)
     graph = fetch_graph(settings.ask, meshes)
     if settings.machine_format is not None:
         settings.write(graph_fields(graph))
         return
-    data = render(graph, kind)
+    data = render(graph, output_format)
     if output is None:
         click.echo(data, nl=False)
         return
@@ -40,8 +42,8 @@ def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | Non
     report("done", f"wrote {len(graph.nodes)} nodes and {len(graph.edges)} edges to {output}")
 
 
-def _format_of(output: Path | None) -> str:
+def _format_by_extension(output: Path | None) -> str:
     suffix = output.suffix.removeprefix(".").lower() if output is not None else ""
     if suffix == "mmd":
         return "mermaid"
-    return suffix if suffix in (*TEXT_FORMATS, *IMAGE_FORMATS) else "dot"
+    return suffix if suffix in _GRAPH_FORMATS else "dot"

@@ -1,4 +1,4 @@
-"""Implements `smeg-cli members`, which prints a table of a mesh's members and devices (`devices` in the JSON).
+"""Implements `smeg-cli members`, which prints a table of a mesh's members and devices (`statics` in the JSON).
 
 It also formats the state of a member and the path to it for `show`, `why` and `ping`.
 """
@@ -71,33 +71,33 @@ def _members_in(settings: CliSettings, mesh: str, states: Sequence[str]) -> Memb
 
 def _show_overview(result: MemberList) -> None:
     """Print one line per member and device. STATE and PATH share a cell, so an offline member's state can use both."""
-    paths: list[tuple[MemberRow | DeviceRow, str]] = [
+    rows_with_path: list[tuple[MemberRow | DeviceRow, str]] = [
         *((row, _short_path(row)) for row in result.get("members", [])),
         *((row, f"via {cell_text(row, 'via')}") for row in result.get("statics", [])),
     ]
-    if not paths:
+    if not rows_with_path:
         click.echo("no members", err=True)
         return
-    paths.sort(key=lambda each: cell_text(each[0], "name"))
-    address = "ipv4" if any(row.get("ipv4") for row, _ in paths) else "address"
+    rows_with_path.sort(key=lambda each: cell_text(each[0], "name"))
+    address_field = "ipv4" if any(row.get("ipv4") for row, _ in rows_with_path) else "address"
     is_wide = terminal_width() >= _MIN_WIDE_COLUMNS
-    states = [presence_text(row, is_wide) for row, _ in paths]
+    states = [presence_text(row, is_wide) for row, _ in rows_with_path]
     # The long states, such as "offline, last seen 2 h ago", do not widen the column.
     width = max(len(state) for state in ("STATE", *states) if "," not in state)
     heading = f"{'STATE':{width}}  PATH"
     lines = [
         [
             cell_text(row, "name") + ("" if "node" in row else " (device)"),  # Only members have a node id.
-            cell_text(row, address),
+            cell_text(row, address_field),
             state if row.get("presence") in ("offline", "disabled") else f"{state:{width}}  {path}".rstrip(),
             _tags(row),
         ]
-        for (row, path), state in zip(paths, states, strict=True)
+        for (row, path), state in zip(rows_with_path, states, strict=True)
     ]
     # Until the table fits, these columns are truncated in turn, at most down to these widths.
-    steps = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_wide else 17), ("NAME", 12),
-             ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
-    show_truncated_table(["NAME", address.upper(), heading, "TAGS"], lines, steps)
+    truncations = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_wide else 17),
+                   ("NAME", 12), ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
+    show_truncated_table(["NAME", address_field.upper(), heading, "TAGS"], lines, truncations)
 
 
 def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
@@ -135,14 +135,14 @@ def show_members(result: MemberList) -> None:
         show_rows_unwrapped(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
     else:
         click.echo("no members", err=True)
-    if remarks := [sanitise(remark) for remark in _remarks(rows)]:
-        print_message("\n" + "\n".join(remarks))
+    if footnotes := [sanitise(footnote) for footnote in _footnotes(rows)]:
+        print_message("\n" + "\n".join(footnotes))
     if devices := result.get("statics", []):
         click.echo()
         show_rows_unwrapped(devices, _DEVICE_COLUMNS)
 
 
-def _remarks(rows: Sequence[MemberRow]) -> Iterator[str]:
+def _footnotes(rows: Sequence[MemberRow]) -> Iterator[str]:
     """Footnotes for values that are too rare for a column."""
     clients = [row for row in rows if row.get("role") == "client" and row.get("role_reason")]
     for reason in sorted({cell_text(row, "role_reason") for row in clients}):

@@ -26,7 +26,7 @@ from smeg.commands.meshes import MeshRow
 from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, ExitStatus, GossipStatus, Reloaded, Status
 from smeg.errors import LocalError
 
-_EXIT_PREFIX = "::/0"
+_DEFAULT_ROUTE = "::/0"
 _ADDRESS_FIELDS = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
 
 
@@ -51,7 +51,8 @@ def status(settings: CliSettings, mesh: str | None) -> int:
             warn_of_kill_switch()
         raise
     if settings.machine_format is not None and result.get("problems"):
-        # Imported late: it loads the catalogue of problems, which only an unhealthy node needs.
+        # `smeg-cli upgrade` reads this output, and rolls back on any new problem. So problems that only the new version
+        # can detect move to another field. Imported late: it loads the catalogue of problems.
         from smeg.steps.upgrade_status import separate_newly_checked_problems
 
         result = separate_newly_checked_problems(result)
@@ -93,7 +94,7 @@ def show_status(result: Status) -> None:
 
 
 def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
-    """No label may be longer than `version`, because scripts may rely on the column in which the values start."""
+    """The labels and values about meshes. Keep labels to 7 characters: scripts may rely on the values' column."""
     meshes = result.get("meshes", [])
     if not meshes:
         yield "mesh", "none"
@@ -111,7 +112,7 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         yield "exit", _exit_text(result["exit"])
     for advertised in result.get("offers", []):
         network = cell_text(advertised, "network")
-        label, text = ("offers", "an exit node") if network == _EXIT_PREFIX else ("shares", network)
+        label, text = ("offers", "an exit node") if network == _DEFAULT_ROUTE else ("shares", network)
         yield label, text if advertised.get("active") else f"{text} (not available to the members now)"
 
 
@@ -148,15 +149,15 @@ def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str
 
 
 def _gossip_text(gossip: GossipStatus) -> str:
-    """Omits dropped messages, which are mostly harmless. The metrics have them."""
+    """The port and the number of connections. Dropped messages are mostly harmless, and left to the metrics."""
     count = cell_text(gossip, "connections")
     return f"port {cell_text(gossip, 'port')}, {count} connection{'' if count == '1' else 's'}"
 
 
-def _dns_text(names: DnsStatus) -> str:
-    at = cell_text(names, "served") if names.get("served") else "no address"
-    parts = f"at {at}, {cell_text(names, 'queries')} queries"
-    return f"{parts}, {names['dropped']} dropped" if names.get("dropped") else parts
+def _dns_text(dns: DnsStatus) -> str:
+    addresses = cell_text(dns, "served") if dns.get("served") else "no address"
+    text = f"at {addresses}, {cell_text(dns, 'queries')} queries"
+    return f"{text}, {dns['dropped']} dropped" if dns.get("dropped") else text
 
 
 @click.command()

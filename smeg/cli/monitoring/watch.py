@@ -19,7 +19,7 @@ from smeg.commands.node import EVENTS, EventRow, EventsRequest
 from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.errors import LocalError
 
-_DAEMON_GONE = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
+_DAEMON_STOPPED_CODES = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
 _COLOURS = {
     "joined": "green", "back": "green", "solved": "green", "mesh-works": "green", "pruned": "red", "evicted": "red",
     "problem": "red", "daemon-down": "yellow", "quarantined": "yellow", "left": "yellow", "leader": "blue",
@@ -42,20 +42,20 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
     """
     arguments: EventsRequest = {"mesh": mesh, "last": last}
     shown = 0
-    was_gone = False
+    was_stopped = False
     while True:
         try:
             response = settings.ask(EVENTS(arguments))
         except LocalError as error:
             # Wait only for a daemon that has responded before, which is when `since` is set.
-            if error.problem.code not in _DAEMON_GONE or "since" not in arguments:
+            if error.problem.code not in _DAEMON_STOPPED_CODES or "since" not in arguments:
                 raise
-            if not was_gone:
+            if not was_stopped:
                 report("away", "smeg-node is not running; waiting for it")
-            was_gone = True
+            was_stopped = True
             time.sleep(every)
             continue
-        was_gone = False
+        was_stopped = False
         if response.get("missed"):
             report("missed", f"{response['missed']} older events are no longer available")
         for event in response.get("events", []):

@@ -138,12 +138,18 @@ def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: A
 
 
 def _issue_files(
-    settings: CliSettings, *, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **rest: object
+    settings: CliSettings,
+    *,
+    is_renewal: bool,
+    output: Path | None,
+    qr: bool,
+    public_key: str | None,
+    **click_values: object,
 ) -> None:
     """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
-    options = _device_options(rest)
-    has_backup, is_for_user = bool(options.get("spare")), settings.machine_format is None
-    prints_files = output is None and is_for_user
+    options = _device_options(click_values)
+    has_backup, is_text_output = bool(options.get("spare")), settings.machine_format is None
+    prints_files = output is None and is_text_output
     if qr and public_key is not None:
         reason = "the WireGuard apps cannot import a QR code without a private key"
         raise click.UsageError(f"{reason}: leave out --qr or --public-key")
@@ -155,23 +161,23 @@ def _issue_files(
     reported: list[str] = []
 
     def warn(warnings: list[str]) -> None:
-        if is_for_user:
+        if is_text_output:
             reported.extend(warnings)
-            _warn(warnings, may_prompt=as_qr)
+            _warn_and_confirm(warnings, may_prompt=as_qr)
 
     with ExitStack() as stack:
         # Create the files first, so that an unwritable path fails before the daemon changes anything.
         writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
         files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn))
-        for write, text in zip(writers, _texts(files).values(), strict=False):
+        for write, text in zip(writers, _texts_by_heading(files).values(), strict=False):
             write(text)
         settings.show(_json_result(files, paths), lambda _: _print_files(files, paths, as_qr))
         sys.stdout.flush()
-        if is_for_user:
+        if is_text_output:
             # These come last, because a QR code would scroll them out of the window.
             for remark in (each for each in files["remarks"] if each not in reported):
                 report("warning" if remark in files["warnings"] else "note", remark)
-    if is_for_user:
+    if is_text_output:
         renewed = "has a new key, and its old file no longer works; it is"
         outcome = renewed if is_renewal else f"is now in {options['mesh']} as"
         report("done", f"{files['name']} {outcome} {files['dns_name']}, at {files['ipv4']} and {files['address']}")
@@ -185,8 +191,8 @@ def _device_options(values: Mapping[str, object]) -> DeviceOptions:
     return msgspec.convert({name: value for name, value in values.items() if value not in (None, ())}, DeviceOptions)
 
 
-def _warn(warnings: list[str], may_prompt: bool) -> None:
-    """Only a user who waits for a QR code is prompted. A script that writes files continues, even on a terminal."""
+def _warn_and_confirm(warnings: list[str], may_prompt: bool) -> None:
+    """Print the warnings. Ask only a user who waits for a QR code, so that scripts that write files do not hang."""
     for warning in warnings:
         report("warning", warning)
     if may_prompt and all(os.isatty(descriptor) for descriptor in (0, 1, 2)):
@@ -201,7 +207,7 @@ def _output_paths(output: Path | None, has_backup: bool) -> list[Path]:
     return [output, backup] if has_backup else [output]
 
 
-def _texts(files: NewFiles) -> dict[str, str]:
+def _texts_by_heading(files: NewFiles) -> dict[str, str]:
     """The text of each file, by its heading."""
     first = {f"the main tunnel, via {files['via']}": files["configuration"]}
     if "spare_configuration" not in files:
@@ -219,7 +225,7 @@ def _print_files(files: NewFiles, paths: list[Path], as_qr: bool) -> None:
     """Print the files as QR codes or, unless they were written to `paths`, as text."""
     if paths and not as_qr:
         return
-    texts = _texts(files)
+    texts = _texts_by_heading(files)
     for number, (heading, text) in enumerate(texts.items(), 1):
         if len(texts) > 1:
             report(f"{number} of {len(texts)}", heading)
@@ -230,7 +236,7 @@ def _print_files(files: NewFiles, paths: list[Path], as_qr: bool) -> None:
 
 
 def _show_import_hints(files: NewFiles, mesh: str, paths: list[Path], as_qr: bool) -> None:
-    for path, heading in zip(paths, _texts(files), strict=False):
+    for path, heading in zip(paths, _texts_by_heading(files), strict=False):
         report("note", f"{path} is {heading}" if len(paths) > 1 else f"its file is {path}")
     if paths and not is_valid_file_name(paths[0].name):
         advice = f"rename the file to {files['file_name']}"

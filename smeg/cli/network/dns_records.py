@@ -1,11 +1,11 @@
 """Implements `smeg-cli name`, which manages a mesh's DNS records and split DNS domains.
 
 A host resolves records outside the mesh's own zone only after its owner has accepted their domain (`name accept`).
+A "site" tells equal subnets at different locations apart. Addresses in forwarded DNS responses are mapped to the site.
 """
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,28 +17,9 @@ from smeg.cli.output import show_rows
 from smeg.cli.parameters import NODE, config_option, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.declaration import Call
-from smeg.commands.names import (
-    ACCEPT_DOMAIN,
-    ADD_NAME,
-    DECLINE_DOMAIN,
-    FORWARD_DOMAIN,
-    LIST_NAMES,
-    NEEDS_ROOT,
-    REMOVE_NAME,
-    ChangedDomain,
-    ChangedName,
-    ForwardDomainRequest,
-    NameList,
-    NameRow,
-)
-from smeg.config.accepted_domains import with_domain, without_domain
-from smeg.default_paths import default_config_file
-from smeg.domains import external_domain, is_within
-from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
-from smeg.edges.disk.keyfiles import store_errors
-from smeg.edges.system.user_files import PUBLIC
-from smeg.errors import LocalError, SmegError
+from smeg.commands.names import ADD_NAME, FORWARD_DOMAIN, LIST_NAMES, REMOVE_NAME, ChangedName, NameList, NameRow
+from smeg.domains import is_within
+from smeg.steps.accepted_domains import accept_domain, decline_domain
 from smeg.steps.polling import poll_for
 
 _APPLY_SECONDS = 15.0
@@ -91,8 +72,10 @@ def forward(
     SERVER is a member or an address in a shared subnet, with an optional :PORT. Answers lead to that subnet even if a
     member's own LAN overlaps it. Only an admin can forward a domain.
     """
-    request = ForwardDomainRequest(mesh=mesh, domain=domain, target=server, second=second, site=site, replace=replace)
-    result = settings.ask(FORWARD_DOMAIN(request))
+    call = FORWARD_DOMAIN(
+        {"mesh": mesh, "domain": domain, "target": server, "second": second, "site": site, "replace": replace}
+    )
+    result = settings.ask(call)
     servers = ", then to ".join(result.get("servers", [server]))
     warnings = await_record(settings, mesh, result["name"])
     settings.show(result, lambda _: _show_added(result, mesh, f"{result['name']} is forwarded to {servers}", warnings))
@@ -162,11 +145,11 @@ def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | No
 
     The exit status is 3 if the setting is saved, but this host's resolver does not use it yet.
     """
-    domain, mesh_ref = domain.removeprefix("*."), settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]
-    result = _change_accepted_domains(settings, ACCEPT_DOMAIN({"mesh": mesh_ref["id"], "domain": domain}), config_file)
+    mesh_id = settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]["id"]
+    result = accept_domain(settings.ask, mesh_id, domain.removeprefix("*."), config_file)
     for _ in poll_for(settings.timeout_or(_APPLY_SECONDS)):
-        if (records := settings.ask(LIST_NAMES({"mesh": mesh_ref["id"]})))["applied"]:
-            records = await_record_checks(settings, mesh_ref["id"])
+        if (records := settings.ask(LIST_NAMES({"mesh": mesh_id})))["applied"]:
+            records = await_record_checks(settings, mesh_id)
             break
     settings.show({**result, "applied": records["applied"]}, lambda _: _show_accepted(result["domain"], records))
     return 0 if records["applied"] else UNHEALTHY
@@ -193,6 +176,7 @@ def _typo_warnings(domain: str, records: NameList) -> Iterator[str]:
 
 
 def _has_names_in(row: NameRow, domain: str) -> bool:
+    """Whether a record is in `domain`, or covers it as a wildcard or a split DNS domain."""
     base = row["name"].removeprefix("*.")
     has_names_below = row["forwarded"] or base != row["name"]
     return is_within(base, domain) or (has_names_below and is_within(domain, base))
@@ -204,34 +188,5 @@ def _has_names_in(row: NameRow, domain: str) -> bool:
 @with_settings
 def decline(settings: CliSettings, domain: str, config_file: Path | None) -> None:
     """Undo `name accept` for DOMAIN."""
-    result = _change_accepted_domains(settings, DECLINE_DOMAIN({"domain": domain.removeprefix("*.")}), config_file)
+    result = decline_domain(settings.ask, domain.removeprefix("*."), config_file)
     show_done(settings, result, f"{result['domain']} is not among the accepted domains of this host")
-
-
-def _change_accepted_domains(settings: CliSettings, call: Call[ChangedDomain], config: Path | None) -> ChangedDomain:
-    """Accept the domain in `call` for `mesh`, or decline it if `mesh` is None.
-
-    An unprivileged daemon cannot write the file, so root writes it here and repeats the request. Root takes neither the
-    path nor the domain from the daemon, which it does not trust.
-    """
-    try:
-        return settings.ask(call)
-    except SmegError as error:
-        if error.problem.code != NEEDS_ROOT or os.geteuid() != 0:
-            raise
-    folder = (config or default_config_file(True, {})).parent
-    with store_errors(f"create the folder {folder}"):
-        folder.mkdir(0o755, exist_ok=True)
-    before, domain = read_accepted(folder), external_domain(str(call.arguments["domain"]))
-    if call.name == ACCEPT_DOMAIN.name:
-        write_accepted(folder, with_domain(before, domain, str(call.arguments["mesh"])), PUBLIC)
-    else:
-        write_accepted(folder, without_domain(before, domain), PUBLIC)
-    try:
-        return settings.ask(call)
-    except SmegError as error:
-        if error.problem.code != NEEDS_ROOT:
-            raise
-        write_accepted(folder, before, PUBLIC)
-        hint = "name the configuration file of smeg-node with --config"
-        raise LocalError(NEEDS_ROOT, f"smeg-node does not read {folder / FILE}", hint) from None

@@ -27,8 +27,7 @@ from smeg.replacing import replace
 from smeg.steps.configuring import load_config
 from smeg.steps.polling import poll_for
 
-_FQDN_TIMEOUT = 5.0
-"""In seconds, like all timeouts here."""
+_FQDN_TIMEOUT = 5.0  # In seconds, like all timeouts here.
 _SHORT_NAMES_TIMEOUT = 20.0
 """Before it adds a short name, the daemon looks it up in the host's resolver, which may take 10 s to time out."""
 _CHECK_TIMEOUT = 3.0
@@ -36,7 +35,7 @@ _LOOKUP_TIMEOUT = 1.0
 _RECORD_TIMEOUT = 5.0
 
 
-def await_names(settings: DaemonClient, members: Collection[str], mesh: str) -> list[str]:
+def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> list[str]:
     """Wait until this host resolves the names of these members, if smeg-node is configured to provide them. Returns
     hints about the short names that do not resolve to their members."""
     config = load_config(None)
@@ -45,38 +44,38 @@ def await_names(settings: DaemonClient, members: Collection[str], mesh: str) -> 
     fqdns = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
     fqdn_deadline = time.monotonic() + _FQDN_TIMEOUT
     for _ in poll_for(_SHORT_NAMES_TIMEOUT):
-        status = settings.ask(STATUS({}))
+        status = daemon.ask(STATUS({}))
         # A member with the name of this host gets no short name.
-        short_names = {
-            name for name in members if fqdns[name] not in status.get("long_names", ()) and name != status["name"]
-        }
+        fqdn_only = status.get("long_names", ())
+        short_names = {name for name in members if fqdns[name] not in fqdn_only and name != status["name"]}
         if any(note["code"] == RESOLVED_FALLBACK.code for note in status.get("notes", [])):
             config = replace(config, hosts_file=config.hosts_file or HOSTS_FILE)
-        missing_fqdns, missing_short = _missing(config, fqdns.values(), short_names)
+        missing_fqdns, missing_short = _missing_names(config, fqdns.values(), short_names)
         if not (missing_fqdns or missing_short) or (missing_fqdns and time.monotonic() >= fqdn_deadline):
             break
     relevant_codes = (*NOTE_CODES, RESOLVED_FALLBACK.code)
     hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in relevant_codes]
-    if late := [name for name in missing_short if fqdns[name] not in missing_fqdns]:
-        hints.append(f"there is no short name for {first_few(late)} yet: use {first_few(fqdns[name] for name in late)}")
+    if pending := [name for name in missing_short if fqdns[name] not in missing_fqdns]:
+        alternatives = first_few(fqdns[name] for name in pending)
+        hints.append(f"there is no short name for {first_few(pending)} yet: use {alternatives}")
     return hints
 
 
-def await_own_name(settings: DaemonClient, mesh: str) -> None:
+def await_own_name(daemon: DaemonClient, mesh: str) -> None:
     """Wait until the daemon has checked that this host resolves the names of a mesh, if it is configured to."""
     config = load_config(None)
     if config.hosts_file == HOSTS_FILE or _uses_resolved(config):
         for _ in poll_for(_CHECK_TIMEOUT):
-            status = settings.ask(STATUS({"mesh": mesh}))
+            status = daemon.ask(STATUS({"mesh": mesh}))
             has_failed = any(note["code"] == NAMES_NOT_FOUND.code for note in status.get("notes", []))
             if has_failed or any("dns_name" in row for row in status.get("meshes", [])):
                 break
 
 
-def dns_names(settings: DaemonClient, mesh: str) -> dict[str, str]:
+def dns_names(daemon: DaemonClient, mesh: str) -> dict[str, str]:
     """The DNS names that this host resolves, by the addresses of their members. Empty if the daemon does not answer."""
     with suppress(SmegError):
-        rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
+        rows = daemon.ask(MEMBERS({"mesh": mesh})).get("members", [])
         return {row["address"]: row["dns_name"] for row in rows if "dns_name" in row}
     return {}
 
@@ -85,38 +84,38 @@ def _uses_resolved(config: Config) -> bool:
     return bool(config.dns_address and config.dns_resolved and is_system_resolver())
 
 
-def await_record(settings: DaemonClient, mesh: str, name: str) -> list[str]:
+def await_record(daemon: DaemonClient, mesh: str, name: str) -> list[str]:
     """Wait until the daemon has checked whether this host resolves the DNS record `name`. Returns warnings, and never
     raises, because the record has been added either way."""
     try:
         for _ in poll_for(_RECORD_TIMEOUT):
-            records = settings.ask(LIST_NAMES({"mesh": mesh}))
+            records = daemon.ask(LIST_NAMES({"mesh": mesh}))
             state = next((row["state"] for row in records["names"] if row["name"] == name), "unchecked")
-            is_undecided = state == "active" and name in records.get("undecided", ())
-            if state != "unchecked" and not is_undecided:
+            is_short_name_pending = state == "active" and name in records.get("undecided", ())
+            if state != "unchecked" and not is_short_name_pending:
                 break
-        if state == "active" and name in settings.ask(STATUS({})).get("long_names", ()):
+        if state == "active" and name in daemon.ask(STATUS({})).get("long_names", ()):
             return [f"use {name} on this host; `smeg-cli status` says why the short name does not resolve to it"]
     except SmegError as error:
         return [f"cannot check whether this host resolves {name}: {error.problem.message}"]
     if state == "unchecked":
         return [f"it is not known yet whether this host resolves {name}; check with `smeg-cli name list`"]
-    if is_undecided:
+    if is_short_name_pending:
         return [f"there is no short name for {name} yet"]
     code = {"needs-dns": NAMES_NEED_DNS.code, "not-found": NAMES_NOT_FOUND.code}.get(state)
     return [f"{note['message']}; {note['hint']}" for note in records["notes"] if note["code"] == code]
 
 
-def await_record_checks(settings: DaemonClient, mesh: str) -> NameList:
+def await_record_checks(daemon: DaemonClient, mesh: str) -> NameList:
     """The DNS records, once the daemon has checked which of them this host resolves, or after a timeout."""
     for _ in poll_for(_RECORD_TIMEOUT):
-        records = settings.ask(LIST_NAMES({"mesh": mesh}))
+        records = daemon.ask(LIST_NAMES({"mesh": mesh}))
         if all(row["state"] != "unchecked" for row in records["names"]):
             break
     return records
 
 
-def _missing(config: Config, fqdns: Collection[str], short: Collection[str]) -> tuple[set[str], set[str]]:
+def _missing_names(config: Config, fqdns: Collection[str], short: Collection[str]) -> tuple[set[str], set[str]]:
     """The FQDNs and the short names that smeg-node does not provide yet, by DNS or in the hosts file."""
     if not config.hosts_file:
         missing_short = {name for name in short if not _resolves(f"{name}.{SHORT_LABEL}.{config.dns_zone}")}

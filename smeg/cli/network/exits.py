@@ -16,8 +16,8 @@ from smeg.errors import LocalError, Problem
 from smeg.notation import duration_text
 from smeg.steps.exits import EXIT_CHECK_SECONDS, UsedExits, advertise_exit, pause_exit, use_exit
 
-_STOP_USING = "smeg-cli exit off"
-_STOP_ADVERTISING = "smeg-cli exit offer --stop"
+_UNDO_USE = "smeg-cli exit off"
+_UNDO_OFFER = "smeg-cli exit offer --stop"
 
 
 @click.group("exit")
@@ -74,7 +74,7 @@ def use(settings: CliSettings, node: str | None, or_direct: bool, local_names: b
     and the setting stays.
     """
     result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS))
-    settings.show({**result, "undo": _STOP_USING}, lambda _: _show_used(result))
+    settings.show({**result, "undo": _UNDO_USE}, lambda _: _show_used(result))
     return UNHEALTHY if result["works"] is False else 0
 
 
@@ -92,7 +92,7 @@ def _show_used(result: UsedExits) -> None:
         report("note", "the kill switch is off: while no exit node is reachable, traffic leaves directly")
     if result["local_names"]:
         report("note", "queries to the LAN's DNS server bypass the exit node, so that server sees them")
-    report("hint", f"to undo this, run `{_STOP_USING}`")
+    report("hint", f"to undo this, run `{_UNDO_USE}`")
 
 
 @exit_.command()
@@ -150,7 +150,7 @@ def offer(settings: CliSettings, stop: bool) -> None:
         show_done(settings, {"offers": False, **result}, "this host is no longer an exit node")
         return
     changed = advertise_exit(settings.ask)
-    show_done(settings, {"offers": True, "undo": _STOP_ADVERTISING, "changed": changed}, "this host is an exit node")
+    show_done(settings, {"offers": True, "undo": _UNDO_OFFER, "changed": changed}, "this host is an exit node")
     if settings.machine_format is None:
-        undo = f"to undo this, run `{_STOP_ADVERTISING}`"
+        undo = f"to undo this, run `{_UNDO_OFFER}`"
         report("hint", f"run `smeg-cli exit use` on each machine that should use it; {undo}")

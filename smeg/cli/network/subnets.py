@@ -57,12 +57,9 @@ def share(
     On a terminal, it then asks first. The exit status is 3 if the setting is saved, but members cannot reach the subnet
     yet.
     """
-    is_interactive = (
-        not yes and settings.machine_format is None and all(os.isatty(descriptor) for descriptor in (0, 1, 2))
-    )
-    result = share_network(
-        settings.ask, net, site, translate, mapped_subnet or "", both_ways, partial(_warn_and_confirm, is_interactive)
-    )
+    is_interactive = not yes and settings.machine_format is None and all(map(os.isatty, (0, 1, 2)))
+    warn = partial(_warn_and_confirm, is_interactive)
+    result = share_network(settings.ask, net, site, translate, mapped_subnet or "", both_ways, warn)
     undo = f"smeg-cli unshare {net}"
     settings.show({**result, "undo": undo}, lambda _: _show_shared(result, undo))
     return UNHEALTHY if result["problems"] else 0

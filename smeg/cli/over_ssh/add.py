@@ -88,27 +88,27 @@ def add(
         raise click.UsageError("--ipv4-address is for one host")
     destinations = {host: with_default_port(host, port) for host in hosts}
     results: _Results = {host: {} for host in hosts}
-    own = common.own_node(settings)
+    local = common.own_node(settings)
     with common.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
-        needs_setup = needs_up(settings, own, mesh)
-        target_mesh = None if needs_setup else mesh_to_add_to(own, mesh or only_mesh(own))
-        newcomers = {}
+        needs_setup = needs_up(settings, local, mesh)
+        target_mesh = None if needs_setup else mesh_to_add_to(local, mesh or only_mesh(local))
+        new_machines = {}
         for host in results:
             try:
-                newcomers[host] = _prepare(builds, host, destinations[host], keys, connections)
+                new_machines[host] = _prepare(builds, host, destinations[host], keys, connections)
             except SmegError as error:
                 results[host] = _report_failure(host, error)
-        if len(newcomers) == len(results):
+        if len(new_machines) == len(results):
             if target_mesh is None:
                 bring_up(settings, mesh)
-                target_mesh = mesh_to_add_to(own, mesh or only_mesh(own))
+                target_mesh = mesh_to_add_to(local, mesh or only_mesh(local))
             admission = AdmissionArguments(
                 mesh=target_mesh["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
             )
             if role is not None:
                 admission["role"] = role
-            request = AddRequest(own, target_mesh, admission, name, ipv4_address)
-            results |= _run_all(request, {host: AddJob(request, newcomer) for host, newcomer in newcomers.items()})
+            request = AddRequest(local, target_mesh, admission, name, ipv4_address)
+            results |= _run_all(request, {host: AddJob(request, each) for host, each in new_machines.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
         else:
             report("note", "no machine was changed")
@@ -127,11 +127,11 @@ def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], c
     return NewMachine(machine, builds, partial(common.report_progress, host))
 
 
-def _run_all(request: AddRequest, additions: Mapping[str, AddJob]) -> _Results:
+def _run_all(request: AddRequest, jobs: Mapping[str, AddJob]) -> _Results:
     results: _Results = {}
     with ThreadPoolExecutor(_MAX_PARALLEL) as pool:
         try:
-            hosts = {pool.submit(addition.run): host for host, addition in additions.items()}
+            hosts = {pool.submit(job.run): host for host, job in jobs.items()}
             for future in as_completed(hosts):
                 host = hosts[future]
                 try:
@@ -140,7 +140,7 @@ def _run_all(request: AddRequest, additions: Mapping[str, AddJob]) -> _Results:
                     # The steps before the failure may have changed the machine.
                     results[host] = {**_report_failure(host, error), "changed": True}
                     continue
-                name = dns_names(request.own, request.mesh["id"]).get(added["address"], added["name"])
+                name = dns_names(request.local, request.mesh["id"]).get(added["address"], added["name"])
                 common.report_progress(host, f"{name} is a member, and answers at {added['address']}", "done")
                 for problem in added["problems"]:
                     common.report_progress(host, problem, "problem")
@@ -148,14 +148,14 @@ def _run_all(request: AddRequest, additions: Mapping[str, AddJob]) -> _Results:
                     common.report_progress(host, note, "note")
         finally:
             # After Ctrl-C, the pool waits for the threads, which first cancel their join tokens.
-            for addition in additions.values():
-                addition.interrupt()
+            for job in jobs.values():
+                job.interrupt()
     return results
 
 
 def _await_names(request: AddRequest, names: list[str]) -> None:
     try:
-        hints = await_names(request.own, names, request.mesh["name"])
+        hints = await_names(request.local, names, request.mesh["name"])
     except SmegError as error:
         hints = [f"the names of the new members were not tested: {error.problem.message}"]
     for hint in hints:

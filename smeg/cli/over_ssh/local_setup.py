@@ -18,11 +18,11 @@ from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 
 
-def needs_up(settings: CliSettings, own: DaemonClient, name: str | None) -> bool:
+def needs_up(settings: CliSettings, local: DaemonClient, name: str | None) -> bool:
     """Whether smeg-node is not running, or has no mesh and was not evicted. Changes nothing, but raises early for
     errors that `bring_up` would run into, such as missing root privileges or an invalid `name`."""
     try:
-        if own.ask(LIST_MESHES({})).get("meshes"):
+        if local.ask(LIST_MESHES({})).get("meshes"):
             return False
     except LocalError as error:
         if error.problem.code != "daemon-not-running" or settings.socket is not None:

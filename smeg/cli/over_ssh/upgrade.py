@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -61,41 +61,41 @@ def upgrade(
         raise click.UsageError("name the members to upgrade, or give --all")
     if from_source and packages:
         raise click.UsageError("give either --from-source or --package")
-    own = common.own_node(settings)
-    member_list = own.ask(MEMBERS({"mesh": mesh or only_mesh(own)}))
-    others = sorted((row for row in member_list["members"] if not row["self"]), key=lambda row: row["name"])
+    local = common.own_node(settings)
+    member_list = local.ask(MEMBERS({"mesh": mesh or only_mesh(local)}))
+    mesh_id, all_rows = member_list["mesh"]["id"], member_list["members"]
+    others = sorted((row for row in all_rows if not row["self"]), key=lambda row: row["name"])
     targets = [_split_port(text) for text in members]
-    _reject_former_names(own, member_list, [name for name, _ in targets])
+    _reject_former_names(local, member_list, [name for name, _ in targets])
     if not dry_run:
-        mesh_id = member_list["mesh"]["id"]
-        targets = [
-            (confirm_id_prefix(settings, mesh_id, name, "Upgrade {}", daemon=own), ssh_port)
-            for name, ssh_port in targets
-        ]
-    selected = others if all_members else find_members(member_list["members"], [name for name, _ in targets])
+        confirm = partial(confirm_id_prefix, settings, mesh_id, action="Upgrade {}", daemon=local)
+        targets = [(confirm(name), ssh_port) for name, ssh_port in targets]
+    selected = others if all_members else find_members(all_rows, [name for name, _ in targets])
     ports = {row["node"]: port for row in selected if port}
-    ports |= {
-        find_members(member_list["members"], [name])[0]["node"]: ssh_port for name, ssh_port in targets if ssh_port
-    }
-    logins = MemberLogins(own, member_list, user, keys, ports)
+    ports |= {find_members(all_rows, [name])[0]["node"]: ssh_port for name, ssh_port in targets if ssh_port}
+    logins = MemberLogins(local, member_list, user, keys, ports)
     with common.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
-        upgrader = Upgrader(own, builds, member_list["mesh"]["id"], logins.log_in, common.ask_password, dry_run)
-        rows = list(_upgrade_in_turn(upgrader, selected))
+        upgrader = Upgrader(local, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
+        rows = list(_upgrade_sequentially(upgrader, selected))
     states = {row["state"] for row in rows}
-    if not rows:
-        report("note", "the mesh has no other member")
-    if "unreachable" in states:
-        report("hint", "a member's sshd, firewall and access rules must allow ssh through the mesh")
-        report("hint", f"give another login with --user, --port and -i, or in ~/.ssh/config for NAME.{logins.zone}")
-        if not common.has_terminal():
-            report("hint", "ssh can ask about a new host key, or for a password, only at a terminal")
-    if states & {"upgraded", "planned"}:
-        report("note", "a running wireguard-go keeps the tunnels up, and is upgraded only when smeg-node next stops")
+    _report_advice(states, logins.zone)
     if settings.machine_format is not None:
         settings.write({"mesh": member_list["mesh"], "members": rows, "changed": "upgraded" in states})
     if "failed" in states:
         return FAILED
     return UNHEALTHY if "unreachable" in states or ("skipped" in states and not all_members) else 0
+
+
+def _report_advice(states: Set[object], zone: str) -> None:
+    if not states:
+        report("note", "the mesh has no other member")
+    if "unreachable" in states:
+        report("hint", "a member's sshd, firewall and access rules must allow ssh through the mesh")
+        report("hint", f"give another login with --user, --port and -i, or in ~/.ssh/config for NAME.{zone}")
+        if not common.has_terminal():
+            report("hint", "ssh can ask about a new host key, or for a password, only at a terminal")
+    if states & {"upgraded", "planned"}:
+        report("note", "a running wireguard-go keeps the tunnels up, and is upgraded only when smeg-node next stops")
 
 
 def _split_port(text: str) -> tuple[str, int | None]:
@@ -108,19 +108,19 @@ def _split_port(text: str) -> tuple[str, int | None]:
     return name, int(port)
 
 
-def _reject_former_names(own: DaemonClient, member_list: MemberList, texts: Sequence[str]) -> None:
+def _reject_former_names(local: DaemonClient, member_list: MemberList, texts: Sequence[str]) -> None:
     """Raise `LocalError` if a text matches as an id prefix, but is the name of a former member. Only the daemon knows
     those names: its `identify` command fails for them."""
     for text in texts:
         if find_members(member_list["members"], [text])[0]["node"].startswith(text.lower()):
             try:
-                own.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
+                local.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
             except LocalError as error:
                 if error.problem.code != "unknown-command":
                     raise
 
 
-def _upgrade_in_turn(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:
+def _upgrade_sequentially(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:
     """Upgrade each member, print the outcome, and yield its fields for --json. A dry run continues after a failure."""
     after_failure: Outcome | None = None
     for member in members:

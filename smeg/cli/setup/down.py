@@ -38,9 +38,6 @@ from smeg.steps.dependents import dependency_warnings
 
 _CLEAN_UP_SECONDS = 60.0
 _MARKER_TEXT = b"`smeg-cli down` has written this file. smeg-node does not run until `smeg-cli up` removes it.\n"
-_KILL_SWITCH_CHOICES = (
-    "`smeg-cli down --direct` lifts the kill switch, and `smeg-cli down --keep-block` keeps the internet blocked"
-)
 
 
 @click.command()
@@ -74,11 +71,11 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     if not yes and _is_login_through_mesh(member_lists):
         _confirm_losing_login(settings)
     if not (direct or keep_block or was_down) and _is_kill_switch_enabled(config):
-        _confirm_lifting(settings)
+        _confirm_lifting_kill_switch(settings)
     # Stopping the daemon may drop this ssh session, which must not interrupt the remaining steps.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     _write_marker()
-    _stop(meshes)
+    _stop_daemon(meshes)
     changed = not was_down
     if keep_block:
         changed |= _rearm_kill_switch(config)
@@ -124,6 +121,11 @@ def _running_meshes(settings: CliSettings) -> list[MeshRow]:
         if error.problem.code not in ("daemon-not-running", DOWN):
             raise
         return []
+    _check_restartable()
+    return meshes
+
+
+def _check_restartable() -> None:
     pid = listener_at(SOCKET).pid
     if not pid or any(Path(word).name == NAME for word in arguments_of(1)):
         raise LocalError("not-the-service", "smeg-node is the main process of a container", "stop the container")
@@ -131,7 +133,6 @@ def _running_meshes(settings: CliSettings) -> list[MeshRow]:
     if not is_daemon_of_machine(path_option(arguments, "--config"), path_option(arguments, "--state-dir")):
         message = "smeg-node was started with its own --config or --state-dir, so `up` could not start it again"
         raise LocalError("not-the-service", message, "stop it the same way you started it")
-    return meshes
 
 
 def _check_not_ephemeral(member_lists: list[MemberList]) -> None:
@@ -158,10 +159,9 @@ def _is_kill_switch_enabled(config: Config) -> bool:
     folder = config.state_dir
 
     def read() -> bool:
-        return (
-            is_kill_switch_saved(folder)
-            and not replace(config, exit=read_exit_override(folder)).exit_in_force.or_direct
-        )
+        if not is_kill_switch_saved(folder):
+            return False
+        return not replace(config, exit=read_exit_override(folder)).exit_in_force.or_direct
 
     return as_owner(folder, read, bool)
 
@@ -174,10 +174,12 @@ def _confirm_losing_login(settings: CliSettings) -> None:
     click.confirm("Disconnect anyway?", abort=True, err=True)
 
 
-def _confirm_lifting(settings: CliSettings) -> None:
+def _confirm_lifting_kill_switch(settings: CliSettings) -> None:
     message = "this machine uses an exit node, and its kill switch blocks direct internet traffic"
     if not _is_interactive(settings):
-        raise LocalError("exit-in-use", message, f"choose: {_KILL_SWITCH_CHOICES}")
+        lift, keep = "`smeg-cli down --direct`", "`smeg-cli down --keep-block`"
+        hint = f"choose: {lift} lifts the kill switch, and {keep} keeps the internet blocked"
+        raise LocalError("exit-in-use", message, hint)
     report("warning", message)
     report("hint", "to keep the kill switch on, answer no, and run `smeg-cli down --keep-block`")
     click.confirm("Lift the kill switch until `up`?", abort=True, err=True)
@@ -201,7 +203,7 @@ def _write_marker() -> None:
     as_owner(marker.parent, write, object)
 
 
-def _stop(meshes: list[MeshRow]) -> None:
+def _stop_daemon(meshes: list[MeshRow]) -> None:
     """Stop the daemon, and check that its interfaces are gone. Raises `LocalError`."""
     node_service().stop()
     with suppress(OSError):  # The expected case: nothing listens on the socket any more.

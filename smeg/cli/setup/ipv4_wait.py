@@ -17,7 +17,7 @@ _TIMEOUT = 15.0
 """In seconds. A new member must first sync the state of the mesh."""
 _STALE_STATUS_SECONDS = 1.0
 """For this long, `status` may still report on the previously requested address."""
-_REFUSALS = (IPV4_TAKEN.code, IPV4_OUT_OF_RANGE.code, IPV4_UNUSED.code)
+_REFUSAL_CODES = (IPV4_TAKEN.code, IPV4_OUT_OF_RANGE.code, IPV4_UNUSED.code)
 
 
 def await_address(settings: CliSettings, mesh: str, requested: str) -> dict[str, Any]:
@@ -30,11 +30,9 @@ def await_address(settings: CliSettings, mesh: str, requested: str) -> dict[str,
         if requested == "auto" or (address and number_of(IPv4Address(address)) == number_of(IPv4Address(requested))):
             return {"ipv4": address}
         status = settings.ask(STATUS({"mesh": mesh}))
-        refusals = (each for each in (*status["problems"], *status.get("notes", [])) if each["code"] in _REFUSALS)
+        refusals = (each for each in (*status["problems"], *status.get("notes", [])) if each["code"] in _REFUSAL_CODES)
         refusal = next((f"{each['message']}; {each['hint']}" for each in refusals), "")
         if refusal and time.monotonic() >= fresh_at:
             break
-    return {
-        "ipv4": address,
-        "ipv4_refusal": refusal or f"this node has not taken {requested} yet; see `smeg-cli status`",
-    }
+    refusal = refusal or f"this node has not taken {requested} yet; see `smeg-cli status`"
+    return {"ipv4": address, "ipv4_refusal": refusal}

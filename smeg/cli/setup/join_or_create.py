@@ -43,7 +43,7 @@ _T = TypeVar("_T")
 
 
 def join(settings: CliSettings, invitation: str | Code, deadline: float | None) -> dict[str, Any]:
-    """Join a mesh. If the code is used up, but a live member of one of our meshes issued it, return that mesh.
+    """Join a mesh. If the code is used up, but its issuer is alive in a mesh of this node, return that mesh.
 
     While no member responds, this retries until the monotonic time `deadline`. With None, it tries once.
     """
@@ -53,12 +53,12 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
             return token_cache.join_request_for(settings.ask, invitation)
         except LocalError as error:
             is_used_code = error.problem.code in ("code-over", "code-unanswered")
-            if is_used_code and isinstance(invitation, Code) and (name := _mesh_joined_with(settings, invitation)):
+            if is_used_code and isinstance(invitation, Code) and (name := _mesh_of_inviter(settings, invitation)):
                 return name
             raise
 
     request = _retry(request_or_joined_mesh, ("code-unanswered",), deadline or 0.0)
-    if isinstance(request, str):
+    if isinstance(request, str):  # The name of the mesh that this node has already joined with the code.
         return find_or_create_mesh(settings, name=request, deadline=deadline)
 
     def send_join() -> dict[str, Any]:
@@ -68,7 +68,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     # If this node is already in the mesh, its daemon may still be starting.
     transient_codes = ("mesh-not-ready",) if deadline is None else ("mesh-not-ready", "no-answer")
     with token_cache.caching_token_on_failure(invitation, request):
-        left = _leave_empty_namesakes(settings, request["token"])
+        left = _leave_empty_meshes_of_same_name(settings, request["token"])
         handle_mesh_name_conflict(settings, request["token"])
         membership = _retry(send_join, transient_codes, deadline or time.monotonic() + _START_TIMEOUT_SECONDS)
     if membership.get("already"):
@@ -113,7 +113,7 @@ def _await_configured_join(settings: CliSettings, deadline: float | None) -> boo
     return waited
 
 
-def _leave_empty_namesakes(settings: CliSettings, token: str) -> list[dict[str, Any]]:
+def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[dict[str, Any]]:
     """Leave the empty meshes that have the name of the token's mesh, and return them.
 
     `up` creates such a mesh if it is run without a code by mistake. Empty means no other member, no device, and no
@@ -132,7 +132,7 @@ def _leave_empty_namesakes(settings: CliSettings, token: str) -> list[dict[str, 
     return left
 
 
-def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
+def _mesh_of_inviter(settings: CliSettings, code: Code) -> str | None:
     """The name of this node's mesh in which the issuer of `code` is a live member, if any. An offline issuer does not
     count: then the user really needs the new code, and must see why it failed."""
     with suppress(SmegError):

@@ -127,16 +127,16 @@ def up(
     ipv4_fields: dict[str, Any] = {}
     if ipv4_address is not None:
         is_mesh_explicit = code_or_token is not None or mesh is not None
-        service["changed"] |= _set_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
+        service["changed"] |= _set_ipv4_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
         ipv4_fields = await_address(settings, mesh_id, ipv4_address)
     has_joined = membership.get("did") == "joined"
     try:
-        reached, silent = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
+        reached, unreachable = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
             check_not_evicted(settings)
         raise
-    is_isolated = bool(silent) and not reached
+    is_isolated = bool(unreachable) and not reached
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
     name_hints = await_names(settings, reached, mesh_name)
@@ -151,15 +151,15 @@ def up(
         "dns_name": dns_name_of.get(str(membership.get("address"))),
         "reached": reached,
         "reached_as": [dns_name_of.get(address_of.get(each, ""), each) for each in reached],
-        "silent": silent,  # The members that did not reply.
+        "silent": unreachable,  # The members that did not reply.
         "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if is_isolated else [],
         **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
-        "namesake": _name_conflict(settings),
+        "namesake": _name_conflict(settings),  # Another member has this name.
         "name_hints": name_hints,
         "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),  # Only the LAN can connect.
         "left": membership.get("left", []),  # Empty meshes of the same name that this node left before it joined.
-        "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
-        "viewer": _user_needing_sudo(),
+        "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],  # Meshes without other members.
+        "viewer": _user_needing_sudo(),  # Who could be given read-only access.
     }
     settings.show(result, partial(_show_result, wants_invite=not no_invite, ask=settings.ask))
     return UNHEALTHY if is_isolated else 0
@@ -179,7 +179,7 @@ def start_daemon(settings: CliSettings, config_values: Mapping[str, str]) -> dic
     return {**service, "changed": service["changed"] or is_updated}
 
 
-def _set_address(settings: CliSettings, mesh: MeshName, is_mesh_explicit: bool, address: str) -> bool:
+def _set_ipv4_address(settings: CliSettings, mesh: MeshName, is_mesh_explicit: bool, address: str) -> bool:
     """Set `ipv4Address` for this mesh only. Returns whether the configuration changed."""
     names = [row.get("name") for row in settings.ask(LIST_MESHES({})).get("meshes", [])]
     if len(names) > 1 and not is_mesh_explicit:
@@ -214,7 +214,7 @@ def _check_ipv6(is_running: bool) -> None:
 
 
 def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
-    """The ids of the other meshes with no other member, as `up` creates one if it is run without a code by mistake."""
+    """The ids of the other meshes in which this node is alone. `up` creates such a mesh if its code was forgotten."""
     rows = settings.ask(LIST_MESHES({})).get("meshes", [])
     return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
 
@@ -249,15 +249,19 @@ def _ping_members(
 
 def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
     """The result fields `next` (the join command for the next machine, if this node may invite), `note` (advice about
-    that command) and `closed` (commands that open the firewall)."""
+    that command) and `firewall_commands` (commands that open the firewall)."""
     if not may_be_admin(settings.ask, mesh):
         return _without_code(settings)
     try:
         code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
     except LocalError as error:
         return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
-    closed = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
-    return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
+    firewall_commands = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
+    return {
+        "next": f"smeg-cli up {code}",
+        "note": private_address_note(settings.ask, code),
+        "closed": firewall_commands,
+    }
 
 
 def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:
@@ -285,6 +289,12 @@ def _user_needing_sudo() -> str:
 
 
 def _show_result(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> None:
+    _show_membership(result)
+    _show_hints(result, ask)
+    _show_next_steps(result, wants_invite, ask)
+
+
+def _show_membership(result: Mapping[str, Any]) -> None:
     mesh = str(result["mesh"]["name"])
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
     ending = f" as {sanitise(result['dns_name'])}.\n" if result["dns_name"] else ". "
@@ -301,7 +311,10 @@ def _show_result(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> Non
     for problem in result["problems"]:
         report("problem", sanitise(problem["message"]))
         report("hint", sanitise(problem["hint"]))
-    report_other_tags(mesh, result.get("other_tags"), ask)
+
+
+def _show_hints(result: Mapping[str, Any], ask: Ask) -> None:
+    report_other_tags(str(result["mesh"]["name"]), result.get("other_tags"), ask)
     if result["confined"]:
         report("hint", sanitise(result["confined"]))
     if result["namesake"]:
@@ -317,9 +330,12 @@ def _show_result(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> Non
         report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
     if not result["at_boot"]:
         report("hint", NO_AUTOSTART_HINT)
-    if result["closed"]:
-        commands = "\n".join(f"    {with_sudo(command)}" for command in result["closed"])
-        firewall, how_to_persist = firewall_of_commands(result["closed"])
+
+
+def _show_next_steps(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> None:
+    if firewall_commands := result["closed"]:
+        commands = "\n".join(f"    {with_sudo(command)}" for command in firewall_commands)
+        firewall, how_to_persist = firewall_of_commands(firewall_commands)
         print_message(f"\n{firewall} is active on this machine. To allow the other members to connect:\n\n{commands}")
         if how_to_persist:
             report("hint", how_to_persist)

@@ -41,11 +41,11 @@ from smeg.steps.remote.own_node import LocalNode
 
 TOKEN_SECONDS = 600
 _UP_SECONDS = 240.0
-_FIRST_ANSWER_SECONDS = 25.0
+_FIRST_REPLY_SECONDS = 25.0
 """How long ssh stays open if the new node does not respond. Its daemon needs up to 20 s to report a dead tunnel."""
-_ANSWER_SECONDS = 45.0
+_REPLY_SECONDS = 45.0
 """How long a new member has to answer. A member that has failed to dial it tries again within 30 s."""
-_STEADY_SECONDS = 10.0
+_STABLE_SECONDS = 10.0
 """How long a member that cannot be dialled from here has to keep responding. It may have been reachable only through
 ssh's forwarded port, and the daemon needs some seconds to notice that this is gone."""
 _DIAL_SECONDS = 3.0
@@ -71,33 +71,34 @@ class _UpOutput(Struct):
     ipv4: str | None = None
 
 
-class _Gossip(Struct):
+class _GossipOutput(Struct):
     port: Annotated[int, Meta(ge=0, le=MAX_PORT)]
 
 
 class _StatusOutput(DaemonReport, frozen=True, kw_only=True):
     node: str
-    gossip: _Gossip
+    gossip: _GossipOutput
 
 
 class _ConfigCheckOutput(Struct):
     set: dict[str, str]
 
 
-def mesh_to_add_to(own: LocalNode, text: str) -> MeshName:
+def mesh_to_add_to(local: LocalNode, text: str) -> MeshName:
     """The mesh with this name or id. Raises `LocalError` if this node may not invite to it."""
-    mesh = own.ask(MEMBERS({"mesh": text}))["mesh"]
-    admins = own.ask(ADMIN_LIST({"mesh": mesh["id"]}))
+    mesh = local.ask(MEMBERS({"mesh": text}))["mesh"]
+    admins = local.ask(ADMIN_LIST({"mesh": mesh["id"]}))
     if not admins["root"] and not any(admin["self"] for admin in admins["admins"]):
-        raise not_an_admin(own.ask, mesh)
+        raise not_an_admin(local.ask, mesh)
     return mesh
 
 
 def address_behind_nat(dialled: Endpoint | None, accepted_at: Endpoint | None) -> str | None:
     """The address that ssh has dialled, if it is the public side of a 1:1 NAT, as in a cloud. Otherwise None.
 
-    A machine that owns the dialled address needs no `publicEndpoint`, and without one it can follow address changes.
-    The address of a jump host or of a forwarded port does not lead to the machine's other ports.
+    `accepted_at` is where sshd has accepted the connection. A machine that owns the dialled address needs no
+    `publicEndpoint`, and without one it can follow address changes. The address of a jump host or of a forwarded port
+    does not lead to the machine's other ports.
     """
     if dialled is None or accepted_at is None or dialled.port != accepted_at.port or dialled.host == accepted_at.host:
         return None
@@ -107,30 +108,30 @@ def address_behind_nat(dialled: Endpoint | None, accepted_at: Endpoint | None) -
 
 @dataclass(frozen=True, slots=True)
 class AddRequest:
-    """The options that all machines of one `smeg-cli add` share. `rights` are the permissions in their tokens."""
+    """The options that all machines of one `smeg-cli add` share. `admission` has the options of their tokens."""
 
-    own: LocalNode
+    local: LocalNode
     mesh: MeshName
-    rights: AdmissionArguments
+    admission: AdmissionArguments
     name: str | None
     ipv4_address: str | None = None
 
     @property
     def is_for_clients(self) -> bool:
         """Nobody dials a client, so a client needs no public address and no open ports."""
-        return self.rights.get("role") == "client"
+        return self.admission.get("role") == "client"
 
 
 class AddJob:
     """The process of adding one machine."""
 
-    def __init__(self, request: AddRequest, newcomer: NewMachine) -> None:
+    def __init__(self, request: AddRequest, new_machine: NewMachine) -> None:
         self._request = request
-        self._own = request.own
+        self._local = request.local
         self._mesh = request.mesh["id"]
-        self._newcomer = newcomer
-        self._machine = newcomer.machine
-        self._progress = newcomer.progress
+        self._new_machine = new_machine
+        self._machine = new_machine.machine
+        self._progress = new_machine.progress
         self._interrupted = Event()
         self._notes: list[str] = []
 
@@ -140,29 +141,29 @@ class AddJob:
         self._machine.connection.interrupt()
 
     def run(self) -> AddResult:
-        """Raises `SmegError`. After a success the ssh connection is closed."""
-        was_installed = self._newcomer.install()
+        """Install, join and test. After a success the ssh connection is closed. Raises `SmegError`."""
+        was_installed = self._new_machine.install()
         up = self._start_as_member() if self._is_member() else self._join()
         ipv4_changed = self._set_ipv4_address()
-        has_answered = self._await_first_answer()
-        daemon = self._status()
+        has_replied = self._await_first_reply()
+        remote_status = self._status()
         login = read_login(self._machine.connection)
         self._machine.connection.close()
         self._progress("testing the connection without ssh")
-        member = self._await_answer(daemon, up)
+        member = self._await_stable_replies(remote_status, up)
         try:
             remember_login(login, member["node"], address_of(self._mesh, member))
         except LocalError as error:
             self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
         # If the node only responded after its status was read, the connectivity problems in that status are stale.
-        found = daemon if has_answered else daemon.without_symptoms()
+        report = remote_status if has_replied else remote_status.without_symptoms()
         return AddResult(
             name=member["name"],
             node=member["node"],
             address=member["address"],
             changed=up.changed or was_installed or ipv4_changed,
-            problems=describe_findings(found.problems),
-            notes=[*describe_findings(found.notes), *self._notes, *self._final_notes(member, up)],
+            problems=describe_findings(report.problems),
+            notes=[*describe_findings(report.notes), *self._notes, *self._final_notes(member, up)],
         )
 
     def _is_member(self) -> bool:
@@ -174,53 +175,51 @@ class AddJob:
                 return False
             raise
         is_in_mesh = any(mesh.id == self._mesh for mesh in status.meshes)
-        return is_in_mesh and find_member(self._own, self._mesh, status.node) is not None
+        return is_in_mesh and find_member(self._local, self._mesh, status.node) is not None
 
     def _start_as_member(self) -> _UpOutput:
         self._progress("it is a member already")
-        return self._up(f"--mesh={self._request.mesh['name']}")
+        return self._run_up(f"--mesh={self._request.mesh['name']}")
 
     def _join(self) -> _UpOutput:
         self._progress(f"joining {self._request.mesh['name']}")
-        forwarded = self._machine.connection.forward_to(self._own_gossip())
+        forwarded = self._machine.connection.forward_to(self._local_gossip_endpoint())
         via = [] if forwarded is None else [str(forwarded)]
-        token = self._own.ask(INVITE({**self._request.rights, "uses": 1, "expires": TOKEN_SECONDS, "via": via}))
+        token = self._local.ask(INVITE({**self._request.admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via}))
         up = None
         try:
-            up = self._up("-", token["token"])
+            up = self._run_up("-", token["token"])
         except LocalError as error:
             if forwarded is None and error.problem.code == "no-answer":
                 message = f"its sshd refuses to forward a port, and it reaches no member: {error.problem.message}"
-                hint = (
-                    "allow forwarding there (AllowTcpForwarding in sshd_config), or first add a server that allows it"
-                )
+                alternative = "or first add a server that allows it"
+                hint = f"allow forwarding there (AllowTcpForwarding in sshd_config), {alternative}"
                 raise LocalError("no-forwarding", message, hint) from None
             raise
         finally:
             if up is None or up.already:
-                self._cancel(token["id"])
+                self._cancel_token(token["id"])
         return up
 
-    def _cancel(self, token: str) -> None:
+    def _cancel_token(self, token: str) -> None:
         try:
-            self._own.ask(CANCEL_TOKEN({"mesh": self._mesh, "token": token}))
+            self._local.ask(CANCEL_TOKEN({"mesh": self._mesh, "token": token}))
         except SmegError as error:
-            self._progress(
-                f"its token could not be cancelled: {error.problem.message}; run `smeg-cli cancel-token {token}`"
-            )
+            hint = f"run `smeg-cli cancel-token {token}`"
+            self._progress(f"its token could not be cancelled: {error.problem.message}; {hint}")
         else:
             self._progress("its token is cancelled")
 
-    def _own_gossip(self) -> Endpoint:
+    def _local_gossip_endpoint(self) -> Endpoint:
         """Where this machine's daemon listens."""
         host = "127.0.0.1"
         # The default `*` does not parse as an address. It and an unreadable configuration both fall back to loopback.
         with suppress(LocalError, ValueError):
             address = ip_address(load_config(None).gossip_address)
             host = host if address.is_unspecified else str(address)
-        return Endpoint(host, int(self._own.ask(STATUS({}))["gossip"]["port"]))
+        return Endpoint(host, int(self._local.ask(STATUS({}))["gossip"]["port"]))
 
-    def _up(self, argument: str, token: str = "") -> _UpOutput:
+    def _run_up(self, argument: str, token: str = "") -> _UpOutput:
         arguments = ["up", "--no-invite", argument, *([f"--name={self._request.name}"] if self._request.name else [])]
         run_up = partial(self._machine.cli, _UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
         address = self._public_endpoint()
@@ -231,7 +230,7 @@ class AddJob:
         except LocalError as error:
             if error.problem.code != "usage":
                 raise
-            # Version 1.3 has neither of the two options.
+            # Release 1.3 has neither of the two options.
             if address:
                 self._progress(f"its smeg-cli is too old to set `publicEndpoint: {address}`; add that by hand")
             return run_up()
@@ -240,7 +239,7 @@ class AddJob:
         return up
 
     def _set_ipv4_address(self) -> bool:
-        """Returns whether the configuration has changed. The new node's `status` says why an address is refused."""
+        """Configure the requested IPv4 address, if any. Returns whether the new node's configuration has changed."""
         if (address := self._request.ipv4_address) is None:
             return False
         options = f"--mesh={self._request.mesh['name']}", f"--ipv4-address={address}"
@@ -256,15 +255,15 @@ class AddJob:
     def _status(self) -> _StatusOutput:
         return self._machine.cli(_StatusOutput, "status", self._mesh)
 
-    def _await_first_answer(self) -> bool:
+    def _await_first_reply(self) -> bool:
         """Wait for the new node to respond while ssh is still open. The daemons may need the forwarded port to exchange
         their records, and an unreachable node can report its problems only through ssh."""
         self._progress("waiting for its first answer")
         node = self._status().node
-        for _ in poll_for(_FIRST_ANSWER_SECONDS, _POLL_SECONDS):
+        for _ in poll_for(_FIRST_REPLY_SECONDS, _POLL_SECONDS):
             if self._interrupted.is_set():
                 break
-            if why_unreachable(self._own, self._mesh, node) is None:
+            if why_unreachable(self._local, self._mesh, node) is None:
                 return True
         return False
 
@@ -281,32 +280,30 @@ class AddJob:
                 return address
             raise
 
-    def _await_answer(self, daemon: _StatusOutput, up: _UpOutput) -> MemberRow:
+    def _await_stable_replies(self, status: _StatusOutput, up: _UpOutput) -> MemberRow:
         """Wait until the new member responds without ssh. Raises `LocalError` with a diagnosis if it does not."""
         dialled = None if self._request.is_for_clients else self._machine.connection.dialled
-        dial_error = None if dialled is None else _dial_error(Endpoint(dialled.host, daemon.gossip.port))
-        steady_for = 0.0 if dialled is not None and dial_error is None else _STEADY_SECONDS
-        last_failure, reason = time.monotonic(), "the test was interrupted"
-        for _ in poll_for(_ANSWER_SECONDS + steady_for, _POLL_SECONDS):
+        dial_error = None if dialled is None else _dial_error(Endpoint(dialled.host, status.gossip.port))
+        stable_for = 0.0 if dialled is not None and dial_error is None else _STABLE_SECONDS
+        node, last_failure, reason = status.node, time.monotonic(), "the test was interrupted"
+        for _ in poll_for(_REPLY_SECONDS + stable_for, _POLL_SECONDS):
             if self._interrupted.is_set():
                 break
-            if failure := why_unreachable(self._own, self._mesh, daemon.node):
+            if failure := why_unreachable(self._local, self._mesh, node):
                 last_failure, reason = time.monotonic(), failure
-            elif time.monotonic() >= last_failure + steady_for and (
-                row := find_member(self._own, self._mesh, daemon.node)
-            ):
+            elif time.monotonic() >= last_failure + stable_for and (row := find_member(self._local, self._mesh, node)):
                 self._notes += [dial_error] if dial_error else []
                 return row
         observation = f"it has joined, but {reason}" + (f"; {dial_error}" if dial_error else "")
-        here = convert(self._own.ask(STATUS({"mesh": self._mesh})), DaemonReport)
-        raise unreachable_error(observation, daemon, here, self._port_advice(daemon, up), dial_error is not None)
+        local = convert(self._local.ask(STATUS({"mesh": self._mesh})), DaemonReport)
+        raise unreachable_error(observation, status, local, self._port_advice(status, up), dial_error is not None)
 
-    def _port_advice(self, daemon: _StatusOutput, up: _UpOutput) -> list[str]:
+    def _port_advice(self, remote_status: _StatusOutput, up: _UpOutput) -> list[str]:
         if self._request.is_for_clients:
             return []
-        member = find_member(self._own, self._mesh, daemon.node)
+        member = find_member(self._local, self._mesh, remote_status.node)
         known = [parse_endpoint(member["endpoints"][0]).port] if member and member["endpoints"] else []
-        ports = in_words(peer_ports(daemon.gossip.port, known or [DEFAULT_WIREGUARD_PORT]))
+        ports = in_words(peer_ports(remote_status.gossip.port, known or [DEFAULT_WIREGUARD_PORT]))
         ports += "" if known else ", unless its WireGuard uses another port"
         return [f"its firewall, and that of its cloud or router, must allow {ports}", *_firewall_advice(up)]
 
@@ -317,12 +314,12 @@ class AddJob:
             yield "its tunnel runs over TCP for now, which is slower; `smeg-cli doctor` on that machine tests UDP"
         if not up.at_boot:
             yield "smeg-node will not start at boot there: run `smeg-cli up` on that machine after every boot"
-        if up.already and (lacking := _lacking_options(self._request.rights, member)):
+        if up.already and (missing := _missing_grant_options(self._request.admission, member)):
             mesh = self._request.mesh
-            name = name_for_command(self._request.own.ask, mesh["id"], member["node"])
-            grant = f"smeg-cli grant {mesh['name']} {name} {' '.join(lacking)}"
+            name = name_for_command(self._local.ask, mesh["id"], member["node"])
+            grant = f"smeg-cli grant {mesh['name']} {name} {' '.join(missing)}"
             yield f"a member keeps its tags and permissions; to change them, run `{grant}`"
-        if self._request.rights.get("ephemeral") and not member["ephemeral"]:
+        if self._request.admission.get("ephemeral") and not member["ephemeral"]:
             yield "it is not ephemeral, because it was a member already"
 
 
@@ -338,7 +335,7 @@ def _firewall_advice(up: _UpOutput) -> list[str]:
     return [f"to open its own firewall, run there: `{' && '.join(up.closed)}`"] if up.closed else []
 
 
-def _lacking_options(wanted: AdmissionArguments, member: MemberRow) -> list[str]:
+def _missing_grant_options(wanted: AdmissionArguments, member: MemberRow) -> list[str]:
     """The options of `smeg-cli grant` for the requested tags and permissions that the member lacks."""
     rights = member["rights"]
     return [

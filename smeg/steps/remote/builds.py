@@ -17,9 +17,9 @@ from smeg.errors import LocalError
 
 TOP_FOLDER = "smegmesh"
 """The only folder at the top of a tar file."""
-_MANIFEST_WITHIN = 8
+_MAX_ENTRIES_SEARCHED = 8
 """The manifest is among this many entries at the start of a tar file."""
-_COMPRESSION = 1
+_GZIP_LEVEL = 1
 """gzip's fastest level. Higher levels take longer than they save on most connections."""
 
 
@@ -40,7 +40,7 @@ class Builds:
         self.only_sources = only_sources
         self._by_arch: dict[str, Build] = {}
         for file in files:
-            manifest = _manifest_in(file)
+            manifest = _read_manifest(file)
             first = self._by_arch.setdefault(manifest.processor, Build(manifest, file))
             if first.path != file:
                 message = f"{first.path} and {file} are both for {manifest.processor}"
@@ -50,8 +50,8 @@ class Builds:
             self._by_arch.setdefault(own.processor, Build(own, folder))
         self._sources = Build(own, sources, is_sources=True) if own and sources else None
         self._temporary = TemporaryDirectory(prefix="smeg-build-")
-        self._packing = Lock()
-        self._packed: Path | None = None
+        self._pack_lock = Lock()
+        self._packed_file: Path | None = None
 
     def for_architecture(self, arch: str, release_blockers: Sequence[str] = ()) -> Build:
         """The build for a CPU architecture. `release_blockers` are the reasons why the machine cannot run a
@@ -72,17 +72,17 @@ class Builds:
         """A build as a tar file. This machine's installation is packed on first use. Raises `LocalError`."""
         if not build.path.is_dir():
             return build.path
-        with self._packing:
-            if self._packed is None:
+        with self._pack_lock:
+            if self._packed_file is None:
                 file = Path(self._temporary.name, "own.tar.gz")
                 try:
-                    with tarfile.open(file, "w:gz", compresslevel=_COMPRESSION, format=tarfile.GNU_FORMAT) as tar:
+                    with tarfile.open(file, "w:gz", compresslevel=_GZIP_LEVEL, format=tarfile.GNU_FORMAT) as tar:
                         tar.add(build.path.resolve(), TOP_FOLDER)
                 except OSError as error:
                     message = f"cannot pack {build.path} into {file}: {error}"
                     raise LocalError("file-failed", message, "give a tar file with --package") from error
-                self._packed = file
-            return self._packed
+                self._packed_file = file
+            return self._packed_file
 
     def close(self) -> None:
         self._temporary.cleanup()
@@ -97,11 +97,11 @@ def release_advice(arch: str, release_blockers: Sequence[str]) -> str:
     return f"or build a tar file with `make release PROCESSOR={arch}`, and give that file with --package"
 
 
-def _manifest_in(file: Path) -> Manifest:
+def _read_manifest(file: Path) -> Manifest:
     reason = "it has no manifest"
     try:
         with tarfile.open(file, "r:gz") as tar:
-            for entry in islice(tar, _MANIFEST_WITHIN):
+            for entry in islice(tar, _MAX_ENTRIES_SEARCHED):
                 if entry.name == f"{TOP_FOLDER}/manifest" and (content := tar.extractfile(entry)):
                     return Manifest.parse(content.read().decode())
     except OSError as error:

@@ -11,22 +11,16 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from smeg.errors import LocalError
-from smeg.problems.tunnels import (
-    ISOLATED_PEER,
-    MEMBER_UNREACHABLE,
-    MEMBERS_OFFLINE,
-    NO_PEER,
-    PEER_UNREACHABLE,
-    UDP_BLOCKED,
-)
+from smeg.problems import tunnels
 
 MAX_FINDINGS = 10
 """How many problems, and how many notes, are shown for one machine. A daemon lists root causes first."""
 MAX_CHARACTERS = 1000
 """A longer message or hint is cut off."""
-_SYMPTOMS = frozenset(
-    kind.code for kind in (NO_PEER, PEER_UNREACHABLE, MEMBER_UNREACHABLE, UDP_BLOCKED, ISOLATED_PEER, MEMBERS_OFFLINE)
-)
+_SYMPTOMS = frozenset({
+    tunnels.NO_PEER.code, tunnels.PEER_UNREACHABLE.code, tunnels.MEMBER_UNREACHABLE.code,
+    tunnels.UDP_BLOCKED.code, tunnels.ISOLATED_PEER.code, tunnels.MEMBERS_OFFLINE.code,
+})  # fmt: skip
 
 
 class Finding(Struct, frozen=True):
@@ -47,17 +41,17 @@ class DaemonReport(Struct, frozen=True):
     notes: tuple[Finding, ...] = ()
 
     def without_symptoms(self) -> DaemonReport:
-        problems, notes = ([each for each in found if not each.is_symptom] for found in (self.problems, self.notes))
-        return DaemonReport(tuple(problems), tuple(notes))
+        problems = tuple(each for each in self.problems if not each.is_symptom)
+        return DaemonReport(problems, tuple(each for each in self.notes if not each.is_symptom))
 
 
-def describe_findings(found: Sequence[Finding]) -> list[str]:
+def describe_findings(findings: Sequence[Finding]) -> list[str]:
     """One line for each finding of the new member, with its hint."""
     lines = [
         "; ".join([*_messages("it reports", [each]), *_hints("on that machine", [each])])
-        for each in found[:MAX_FINDINGS]
+        for each in findings[:MAX_FINDINGS]
     ]
-    return [*lines, *_omitted_line("it reports", found)]
+    return [*lines, *_omitted_line("it reports", findings)]
 
 
 def unreachable_error(
@@ -87,18 +81,18 @@ def unreachable_error(
     return LocalError("not-reached", "\n".join(messages), "\n".join(hints))
 
 
-def _messages(speaker: str, found: Sequence[Finding]) -> Iterator[str]:
-    yield from (f"{speaker}: {_one_line(each.message or each.code)}" for each in found[:MAX_FINDINGS])
-    yield from _omitted_line(speaker, found)
+def _messages(prefix: str, findings: Sequence[Finding]) -> Iterator[str]:
+    yield from (f"{prefix}: {_one_line(each.message or each.code)}" for each in findings[:MAX_FINDINGS])
+    yield from _omitted_line(prefix, findings)
 
 
-def _omitted_line(speaker: str, found: Sequence[Finding]) -> list[str]:
-    omitted = len(found) - MAX_FINDINGS
-    return [f"{speaker} {omitted} more, which `smeg-cli status` shows"] if omitted > 0 else []
+def _omitted_line(prefix: str, findings: Sequence[Finding]) -> list[str]:
+    omitted = len(findings) - MAX_FINDINGS
+    return [f"{prefix} {omitted} more, which `smeg-cli status` shows"] if omitted > 0 else []
 
 
-def _hints(place: str, found: Sequence[Finding]) -> list[str]:
-    return [f"{place}: {_one_line(each.hint)}" for each in found[:MAX_FINDINGS] if each.hint]
+def _hints(place: str, findings: Sequence[Finding]) -> list[str]:
+    return [f"{place}: {_one_line(each.hint)}" for each in findings[:MAX_FINDINGS] if each.hint]
 
 
 def _one_line(text: str) -> str:

@@ -31,15 +31,15 @@ class BuildStager:
         self._progress("checking its Python and its package index")
         upload = self._upload()
         try:
-            found = self._machine.check_sources(upload)
+            check = self._machine.check_sources(upload)
         finally:
             self.discard(upload)
-        if found.missing:
+        if check.missing:
             info = self._machine.info
-            message = f"smegmesh cannot be built from its sources there: {'; '.join(found.missing)}"
+            message = f"smegmesh cannot be built from its sources there: {'; '.join(check.missing)}"
             advice = release_advice(info.processor, info.release_blockers)
             raise LocalError("machine-unfit", message, f"correct that on the machine; {advice}")
-        return found
+        return check
 
     def deliver(self) -> str:
         """Upload, and build if necessary. Returns the folder for `RemoteMachine.install`. Raises `LocalError`."""
@@ -47,9 +47,8 @@ class BuildStager:
         self._progress(f"copying {what} {self._build.manifest.full_version}")
         upload = self._upload()
         if self._compiles:
-            self._progress(
-                f"some Python packages have to be compiled there, which may take up to {_COMPILE_HOURS} hours"
-            )
+            duration = f"up to {_COMPILE_HOURS} hours"
+            self._progress(f"some Python packages have to be compiled there, which may take {duration}")
         if self._build.is_sources:
             self._machine.build(upload, _COMPILE_HOURS * 60 if self._compiles else _BUILD_MINUTES, self._progress)
         return upload

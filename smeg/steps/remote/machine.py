@@ -27,30 +27,29 @@ Progress = Callable[[str], None]
 
 _INSTALL_SECONDS = 900.0
 _CHECK_SOURCES_SECONDS = 600.0
-_TIMED_OUT = 124
-"""The exit status of timeout(1) when the command has timed out."""
+_TIMEOUT_STATUS = 124  # The exit status of timeout(1).
 _PASSWORD_ATTEMPTS = 3
 _SYSTEM_PATH = "PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"
-_MARK = "smegmesh-input-begins"
-_SKIP_TO_MARK = f'until read -r line || exit; [ "$line" = {_MARK} ]; do :; done'
+_STDIN_MARKER = "smegmesh-input-begins"
+_SKIP_TO_MARKER = f'until read -r line || exit; [ "$line" = {_STDIN_MARKER} ]; do :; done'
 """Discards standard input up to the marker. If sudo has not read the password, the command must not get it."""
-_RUN = f'{_SKIP_TO_MARK}; {_SYSTEM_PATH}; umask 022; "$@"'
+_RUN_SCRIPT = f'{_SKIP_TO_MARKER}; {_SYSTEM_PATH}; umask 022; "$@"'
 # /tmp is often in memory, and small.
-_UNPACK = (
+_UNPACK_SCRIPT = (
     'folder=$(mktemp -d /var/tmp/smegmesh.XXXXXXXX) || exit; trap "" HUP PIPE; '
     'tar -xzmof - -C "$folder" && echo "$folder" || { rm -rf "$folder"; exit 1; }'
 )
-_UPLOAD = re.compile(r"/var/tmp/smegmesh\.[A-Za-z0-9]{8}")
+_UPLOAD_PATH = re.compile(r"/var/tmp/smegmesh\.[A-Za-z0-9]{8}")
 # The last `echo` fails if the connection is lost. The upload is then deleted, because nobody would install it.
-_BUILD = (
+_BUILD_SCRIPT = (
     f'trap : HUP PIPE; timeout "$2" sh "$1/{FROM_SOURCE}" build "$1" && echo || '
     '{ status=$?; rm -rf "$1"; exit $status; }'
 )
-_STEP_ENDING = " ..."
+_PROGRESS_SUFFIX = " ..."
 """smegmesh's scripts end a line with this when a step begins."""
 _MAX_CHECK_CHARACTERS = 16_000
 """Limits the untrusted output of a `check` script, whose values go into command arguments and messages."""
-_MALFORMED = (msgspec.DecodeError, RecursionError)
+_DECODE_ERRORS = (msgspec.DecodeError, RecursionError)
 _T = TypeVar("_T")
 
 
@@ -61,8 +60,8 @@ class MachineInfo(Struct, frozen=True):
     has_systemd: bool
     installed: str
     """`no`, `folder` (by the installer or `make install`), `package` or `other`."""
-    cli: str
-    prefix: str
+    cli: str  # The path of smeg-cli.
+    prefix: str  # The folder of the installation.
     manifest: Manifest | None
     """None unless `installed` is `folder`."""
     is_pending: bool
@@ -126,7 +125,7 @@ class RemoteStatus(Struct, frozen=True):
     uptime: float
     problems: list[Problem]
     meshes: list[RemoteMesh]
-    overlooked: tuple[Problem, ...] = ()
+    overlooked: tuple[Problem, ...] = ()  # During an upgrade: problems that the previous version did not check for.
 
 
 class _Failure(Struct):
@@ -182,38 +181,38 @@ class RemoteMachine:
             raise LocalError("needs-root", f"sudo refuses: {output.reason}", hint)
 
     def _run(self, command: Sequence[str], stdin: bytes = b"", seconds: float = COMMAND_SECONDS) -> Output:
-        return self.connection.run(self._as_root(_RUN, command), self._input() + stdin, seconds)
+        return self.connection.run(self._as_root(_RUN_SCRIPT, command), self._stdin_prefix() + stdin, seconds)
 
-    def _run_steps(self, command: Sequence[str], seconds: float, progress: Progress) -> Output:
+    def _run_with_progress(self, command: Sequence[str], seconds: float, progress: Progress) -> Output:
         """Run one of smegmesh's scripts, and report its progress lines, such as a wait for apt."""
 
         def report_step(line: str) -> None:
-            if line.endswith(_STEP_ENDING):
-                progress(line[0].lower() + line[1:].removesuffix(_STEP_ENDING))
+            if line.endswith(_PROGRESS_SUFFIX):
+                progress(line[0].lower() + line[1:].removesuffix(_PROGRESS_SUFFIX))
 
-        return self.connection.run_streaming(self._as_root(_RUN, command), self._input(), seconds, report_step)
+        shell_line = self._as_root(_RUN_SCRIPT, command)
+        return self.connection.run_streaming(shell_line, self._stdin_prefix(), seconds, report_step)
 
     def _as_root(self, script: str, arguments: Sequence[str] = ()) -> str:
         # sudo always gets `sh`, so that the same line of sudoers applies to every command.
         return shlex.join([*self._sudo, "sh", "-c", script, "sh", *arguments])
 
-    def _input(self) -> bytes:
-        return self._password_line + f"{_MARK}\n".encode()
+    def _stdin_prefix(self) -> bytes:
+        return self._password_line + f"{_STDIN_MARKER}\n".encode()
 
     def upload(self, tar_file: Path, *, paced: bool = False) -> str:
         """Unpack a build or the sources into a new private folder, and return it. `paced` limits the rate."""
         if paced:
-            output = self.connection.run_paced(_UNPACK, tar_file)
+            output = self.connection.run_paced(_UNPACK_SCRIPT, tar_file)
         else:
             with tar_file.open("rb") as content:
-                output = self.connection.run(_UNPACK, content, UPLOAD_SECONDS)
+                output = self.connection.run(_UNPACK_SCRIPT, content, UPLOAD_SECONDS)
         if output.status:
             raise LocalError("remote-failed", f"cannot unpack smegmesh in /var/tmp: {output.reason}")
         # Validate the path, because root will run and delete its contents.
-        if not _UPLOAD.fullmatch(folder := output.text.strip()):
-            raise LocalError(
-                "remote-failed", f"expected the upload folder from that machine, but got {short_repr(folder)}"
-            )
+        if not _UPLOAD_PATH.fullmatch(folder := output.text.strip()):
+            message = f"expected the upload folder from that machine, but got {short_repr(folder)}"
+            raise LocalError("remote-failed", message)
         return folder
 
     def delete(self, upload: str) -> None:
@@ -235,8 +234,9 @@ class RemoteMachine:
         """Turn uploaded sources into a build for `install`. After a failure the upload is deleted."""
         # The timeout runs on the remote machine, so that it also stops the compiler.
         seconds = minutes * 60
-        output = self._run_steps(["sh", "-c", _BUILD, "sh", upload, str(seconds)], seconds + COMMAND_SECONDS, progress)
-        if output.status == _TIMED_OUT:
+        command = ["sh", "-c", _BUILD_SCRIPT, "sh", upload, str(seconds)]
+        output = self._run_with_progress(command, seconds + COMMAND_SECONDS, progress)
+        if output.status == _TIMEOUT_STATUS:
             raise LocalError("build-failed", f"building smegmesh timed out after {minutes} minutes")
         if output.status:
             raise _script_error("build-failed", "building smegmesh has failed", output)
@@ -244,7 +244,8 @@ class RemoteMachine:
     def install(self, upload: str, command: str, progress: Progress) -> None:
         """Run the installer of an upload. The upload is deleted afterwards, also if the connection is lost."""
         script = f'sh "$1/{TOP_FOLDER}/install" "$2"; status=$?; rm -rf "$1"; exit $status'
-        self._after_installer(self._run_steps(["sh", "-c", script, "sh", upload, command], _INSTALL_SECONDS, progress))
+        output = self._run_with_progress(["sh", "-c", script, "sh", upload, command], _INSTALL_SECONDS, progress)
+        self._after_installer(output)
 
     def run_installer(self, command: str) -> None:
         """Run the installer that is part of the installation."""
@@ -258,15 +259,14 @@ class RemoteMachine:
     def cli(self, result_type: type[_T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> _T:
         """Run `smeg-cli --json`, and decode its output. An error of the command is raised with the same code."""
         output = self._run([self.info.cli, "--json", *arguments], stdin.encode(), seconds)
-        with suppress(*_MALFORMED):
+        with suppress(*_DECODE_ERRORS):
             problem = msgspec.json.decode(output.text, type=_Failure).error
-            code, message, hint = (
-                each[:MAX_REASON_CHARACTERS] for each in (problem.code, problem.message, problem.hint)
-            )
+            fields = problem.code, problem.message, problem.hint
+            code, message, hint = (each[:MAX_REASON_CHARACTERS] for each in fields)
             raise LocalError(code, message, _on_that_machine(hint))
         try:
             return msgspec.json.decode(output.text, type=result_type)
-        except _MALFORMED as error:
+        except _DECODE_ERRORS as error:
             reason = output.reason if output.status else error
             raise LocalError("remote-failed", f"`smeg-cli {arguments[0]}` has failed there: {reason}") from None
 

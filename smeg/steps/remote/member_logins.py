@@ -28,18 +28,19 @@ class MemberLogins:
     """`user`, `keys` and `ports` (by member id) are from the command line. The constructor queries the daemon."""
 
     def __init__(
-        self, own: LocalNode, listed: MemberList, user: str | None, keys: Sequence[Setting], ports: Mapping[str, int]
+        self, local: LocalNode, listing: MemberList, user: str | None, keys: Sequence[Setting], ports: Mapping[str, int]
     ) -> None:
         self._accounts = ssh_accounts()
-        self._mesh = listed["mesh"]["id"]
+        self._mesh = listing["mesh"]["id"]
         self._user = user
         self._keys = keys
         self._ports = ports
-        self.zone = _zone_of(own, listed)
+        self.zone = _zone_of(local, listing)
         self._names: Mapping[str, str] = {}
         # A daemon of release 1.3 cannot list the DNS records. Then no name is known to be unambiguous.
         with suppress(SmegError):
-            self._names = unambiguous_names(listed, own.ask(LIST_NAMES({"mesh": self._mesh}))["names"], self.zone)
+            records = local.ask(LIST_NAMES({"mesh": self._mesh}))["names"]
+            self._names = unambiguous_names(listing, records, self.zone)
 
     def log_in(self, member: MemberRow) -> Connection:
         """Raises `LocalError`."""
@@ -49,22 +50,22 @@ class MemberLogins:
         return log_in_to_member(self._accounts, node, address_of(self._mesh, member), self._user, settings, names)
 
 
-def unambiguous_names(listed: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
+def unambiguous_names(listing: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
     """The members' names by id, without names that also match another member, a device or a DNS record."""
-    rows = listed["members"]
-    naming = NameResolver([
+    rows = listing["members"]
+    resolver = NameResolver([
         *(Candidate(row["node"], row["node"], (row["name"], row["alias"])) for row in rows),
-        *(Candidate("a device", "", (device["name"],)) for device in listed["statics"]),
+        *(Candidate("a device", "", (device["name"],)) for device in listing["statics"]),
         *(Candidate(row["node"] or "a machine", "", (row["name"].removesuffix(f".{zone}"),)) for row in records),
     ])  # fmt: skip
     labelled = ((row["node"], row["name"]) for row in rows if is_label(row["name"]))
-    return {node: name for node, name in labelled if set(naming.meanings(name)) == {node}}
+    return {node: name for node, name in labelled if set(resolver.meanings(name)) == {node}}
 
 
-def _zone_of(own: LocalNode, listed: MemberList) -> str:
+def _zone_of(local: LocalNode, listing: MemberList) -> str:
     """The mesh's DNS zone, such as `home.smeg`. It uses the mesh's id if two meshes have the same name."""
-    mesh = listed["mesh"]
-    same_name = [each for each in own.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]
+    mesh = listing["mesh"]
+    same_name = [each for each in local.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]
     try:
         suffix = load_config(None).dns_zone
     except LocalError:

@@ -17,20 +17,20 @@ from smeg.steps.remote.own_node import LocalNode
 
 def find_members(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[MemberRow]:
     """The members with these names, aliases or ids, each of them once. Raises `LocalError`."""
-    naming = NameResolver(Candidate(row, row["node"], (row["name"], row["alias"])) for row in rows)
+    resolver = NameResolver(Candidate(row, row["node"], (row["name"], row["alias"])) for row in rows)
     chosen = {}
     for text in texts:
-        found = naming.meanings(text)
-        if not found:
-            raise unknown_node(text, names=naming.names())
-        if len(found) > 1:
-            raise ambiguous(text, [f"{row['name']} {row['node'][:SHORT_ID_LENGTH]}" for row in found])
-        chosen[found[0]["node"]] = found[0]
+        matches = resolver.meanings(text)
+        if not matches:
+            raise unknown_node(text, names=resolver.names())
+        if len(matches) > 1:
+            raise ambiguous(text, [f"{row['name']} {row['node'][:SHORT_ID_LENGTH]}" for row in matches])
+        chosen[matches[0]["node"]] = matches[0]
     return list(chosen.values())
 
 
-def find_member(own: LocalNode, mesh: str, node: str) -> MemberRow | None:
-    return next((row for row in own.ask(MEMBERS({"mesh": mesh}))["members"] if row["node"] == node), None)
+def find_member(local: LocalNode, mesh: str, node: str) -> MemberRow | None:
+    return next((row for row in local.ask(MEMBERS({"mesh": mesh}))["members"] if row["node"] == node), None)
 
 
 def address_of(mesh: str, member: MemberRow) -> IPv6Address:
@@ -44,11 +44,11 @@ def address_of(mesh: str, member: MemberRow) -> IPv6Address:
     raise LocalError("bad-reply", f"smeg-node reports an address for {member['name']} that does not match its key")
 
 
-def why_unreachable(own: LocalNode, mesh: str, node: str) -> str | None:
+def why_unreachable(local: LocalNode, mesh: str, node: str) -> str | None:
     """None if the member answers a ping and its daemon is alive. Otherwise the reason, in words."""
-    member = find_member(own, mesh, node)
+    member = find_member(local, mesh, node)
     if member is None:
         return "this machine does not list it as a member"
-    if not own.answers_ping(address_of(mesh, member)):
+    if not local.answers_ping(address_of(mesh, member)):
         return "it does not answer pings through the mesh"
     return None if member["state"] == "alive" else f"its state in the mesh is {member['state']}"

@@ -15,13 +15,13 @@ class NewMachine:
         machine.info.check_ipv6()
         self.machine = machine
         self.progress = progress
-        self._delivery = BuildStager(machine, builds, progress) if machine.info.installed == "no" else None
+        self._stager = BuildStager(machine, builds, progress) if machine.info.installed == "no" else None
 
     def install(self) -> bool:
         """Install smegmesh if the machine lacks it. Returns whether that was necessary."""
-        if self._delivery is None:
+        if self._stager is None:
             return False
-        upload = self._delivery.deliver()
+        upload = self._stager.deliver()
         self.progress("installing")
         self.machine.install(upload, "install", self.progress)
         return True

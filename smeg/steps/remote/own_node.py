@@ -23,9 +23,9 @@ from smeg.edges.serving import control_client
 from smeg.edges.underlay.pings import Echo, echoes
 from smeg.errors import LocalError, Problem, SmegError
 
-_ECHO = "echo"
-"""The name of the ping request, which this module handles itself."""
-_ECHO_SECONDS = 2.0
+_PING_REQUEST = "echo"
+"""This module handles it, instead of the daemon."""
+_PING_TIMEOUT_SECONDS = 2.0
 
 
 class LocalNode:
@@ -42,7 +42,7 @@ class LocalNode:
 
     def answers_ping(self, address: IPv6Address) -> bool:
         """Whether an address answers one ping, of the special kind that the access rules (ACL) always allow."""
-        return bool(self._request(Command(_ECHO, {"address": str(address)}))["answered"])
+        return bool(self._request(Command(_PING_REQUEST, {"address": str(address)}))["answered"])
 
     def _request(self, request: Command) -> Mapping[str, Any]:
         try:
@@ -52,24 +52,24 @@ class LocalNode:
                 raise
         command = ["sudo", sys.executable, "-I", "-m", __name__, str(self._socket), str(self._timeout)]
         with self._sudo_prompt_lock:
-            done = subprocess.run(command, input=encode_request(request), capture_output=True, check=False)
-        if done.returncode:
-            message = f"cannot reach smeg-node through sudo: {done.stderr.decode(errors='replace').strip()}"
+            process = subprocess.run(command, input=encode_request(request), capture_output=True, check=False)
+        if process.returncode:
+            message = f"cannot reach smeg-node through sudo: {process.stderr.decode(errors='replace').strip()}"
             raise LocalError("no-permission", message, "run this as root")
-        reply = decode_reply(done.stdout)
+        reply = decode_reply(process.stdout)
         if isinstance(reply, Problem):
             raise LocalError(reply.code, reply.message, reply.hint)
         return reply
 
 
 def _execute(request: Command, socket: Path, timeout: float) -> Mapping[str, Any]:
-    if request.name != _ECHO:
+    if request.name != _PING_REQUEST:
         return control_client.call(socket, request.name, request.arguments, timeout)
     address = request.arguments["address"]
     with closing(Echo(address)) as echo:
         if echo.socket is None:
             raise LocalError("no-permission", f"user {os.geteuid()} cannot open a socket for pings", "run this as root")
-    return {"answered": echoes(address, _ECHO_SECONDS) is not None}
+    return {"answered": echoes(address, _PING_TIMEOUT_SECONDS) is not None}
 
 
 def _main(socket: str, timeout: str) -> None:

@@ -27,7 +27,7 @@ from smeg.steps.remote.members import why_unreachable
 from smeg.steps.remote.own_node import LocalNode
 
 AUTO_ROLLBACK_NOTE = "a member whose upgrade is not confirmed rolls back automatically within two minutes"
-_STEADY_SECONDS = 5.0
+_STABLE_SECONDS = 5.0
 """How long the new version has to work. The other members detect an unresponsive daemon within this time."""
 _CHECK_SECONDS = 45.0
 """The deadline for the new version to become stable. This leaves time to confirm before the rollback timer fires."""
@@ -59,9 +59,8 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
         reason = "was installed by a package manager" if by_package else "was not installed by smegmesh's installer"
         return Outcome("skipped", f"it {reason}")
     if info.is_pending:
-        raise LocalError(
-            "upgrade-pending", "an earlier upgrade is not confirmed", f"try again later: {AUTO_ROLLBACK_NOTE}"
-        )
+        hint = f"try again later: {AUTO_ROLLBACK_NOTE}"
+        raise LocalError("upgrade-pending", "an earlier upgrade is not confirmed", hint)
     build = builds.for_architecture(info.processor, info.release_blockers)
     new = build.manifest
     if old.source == new.source:
@@ -85,7 +84,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Upgrader:
-    own: LocalNode
+    own: LocalNode  # The daemon on this machine.
     builds: Builds
     mesh: str
     """The id of the mesh."""
@@ -125,39 +124,38 @@ class Upgrader:
         # The wireguard-go of Debian 12 has a small socket buffer. A copy at full speed overflows it, and the member
         # loses packets of all its tunnels. A self-contained installation brings a newer wireguard-go.
         may_overflow = not old.self_contained and any(mesh.backend == "userspace" for mesh in status.meshes)
-        delivery = BuildStager(machine, self.builds, progress, paced=may_overflow)
+        stager = BuildStager(machine, self.builds, progress, paced=may_overflow)
         if self.dry_run:
             return outcome
-        overlooked = self._switch(machine, node, delivery, progress)
+        overlooked = self._switch(machine, node, stager, progress)
         notes = (f"; it reports a problem that its previous version did not check for: {each}" for each in overlooked)
         return Outcome("upgraded", outcome.detail + "".join(notes))
 
-    def _switch(self, machine: RemoteMachine, node: str, delivery: BuildStager, progress: Progress) -> list[Problem]:
+    def _switch(self, machine: RemoteMachine, node: str, stager: BuildStager, progress: Progress) -> list[Problem]:
         """Stage, install, test and confirm the new version. Returns the problems that only the new version detects."""
         old = machine.info.manifest
         assert old is not None
-        upload = delivery.deliver()
+        upload = stager.deliver()
         try:
             # A problem that has appeared during a long build is not a fault of the new version.
-            known_problems = self._problems(machine.status()).keys()
+            baseline = self._problems(machine.status()).keys()
         except SmegError:
-            delivery.discard(upload)
+            stager.discard(upload)
             raise
         try:
             progress("installing")
             machine.install(upload, "upgrade", progress)
             progress("testing")
-            steady = self._await_steady(machine, node, known_problems)
+            stable_status = self._await_stable(machine, node, baseline)
             machine.run_installer("confirm")
         except SmegError as error:
             problem = error.problem
             result = AUTO_ROLLBACK_NOTE if problem.code == "ssh-lost" else _roll_back(machine, old)
             raise LocalError(problem.code, f"{problem.message}\n{result}", problem.hint) from None
-        return [each for each in steady.overlooked if ("there", each.code) not in known_problems]
+        return [each for each in stable_status.overlooked if ("remote", each.code) not in baseline]
 
-    def _await_steady(
-        self, machine: RemoteMachine, node: str, known_problems: Collection[tuple[str, str]]
-    ) -> RemoteStatus:
+    def _await_stable(self, machine: RemoteMachine, node: str, baseline: Collection[tuple[str, str]]) -> RemoteStatus:
+        """Wait until the member has responded for `_STABLE_SECONDS`, without a problem that is not in `baseline`."""
         last_failure, reason = time.monotonic(), "its smeg-node keeps restarting"
         for _ in poll_for(_CHECK_SECONDS, _POLL_SECONDS):
             if failure := why_unreachable(self.own, self.mesh, node):
@@ -168,18 +166,18 @@ class Upgrader:
             except LocalError as error:
                 last_failure, reason = time.monotonic(), error.problem.message
                 continue
-            if new := [text for key, text in self._problems(status).items() if key not in known_problems]:
+            if new := [text for key, text in self._problems(status).items() if key not in baseline]:
                 last_failure, reason = time.monotonic(), "; ".join(new)
-            elif min(status.uptime, time.monotonic() - last_failure) >= _STEADY_SECONDS:
+            elif min(status.uptime, time.monotonic() - last_failure) >= _STABLE_SECONDS:
                 return status
         hint = "on that machine, `journalctl -u smeg-node` shows the log"
         raise LocalError("upgrade-failed", f"with the new version, {reason}", hint)
 
     def _problems(self, status: RemoteStatus) -> dict[tuple[str, str], str]:
         """The problems of both daemons, by machine and code, because messages differ between versions."""
-        there = {("there", each.code): f"it reports: {each.message}" for each in status.problems}
-        own = self.own.ask(STATUS({}))["problems"]
-        return there | {("here", each["code"]): f"this machine reports: {each['message']}" for each in own}
+        remote = {("remote", each.code): f"it reports: {each.message}" for each in status.problems}
+        local = self.own.ask(STATUS({}))["problems"]
+        return remote | {("local", each["code"]): f"this machine reports: {each['message']}" for each in local}
 
 
 def _roll_back(machine: RemoteMachine, old: Manifest) -> str:
