@@ -15,7 +15,7 @@ from smeg.errors import LocalError
 
 MAX_EXPRESSION_CHARACTERS = 4096
 _HINT = "see jmespath.org; `smeg-cli members MESH --json` shows the fields, e.g. [?state=='alive'].[name,address]"
-OLD_FIELDS: Mapping[str, Callable[[MemberRow], Any]] = {
+SMEGD_FIELDS: Mapping[str, Callable[[MemberRow], Any]] = {
     "publicKey": lambda row: row.get("wireguard"),
     "wgHost": lambda row: f"{row.get('address')}/128",
     "wgEndpoint": lambda row: next(iter(row.get("endpoints") or []), None),
@@ -28,8 +28,8 @@ def search(expression: str, members: list[MemberRow]) -> Any:
     """Evaluate a JMESPath expression over the members. Returns JSON values. Raises `LocalError` (`bad-query`)."""
     if len(expression) > MAX_EXPRESSION_CHARACTERS:
         raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION_CHARACTERS} characters", _HINT)
-    legacy = [name for name in OLD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
-    rows = [{**{name: OLD_FIELDS[name](row) for name in legacy}, **row} for row in members if isinstance(row, dict)]
+    legacy = [name for name in SMEGD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
+    rows = [{**{name: SMEGD_FIELDS[name](row) for name in legacy}, **row} for row in members if isinstance(row, dict)]
     try:
         with warnings.catch_warnings():
             # jmespath warns of deprecated ways to write literals.

@@ -8,7 +8,7 @@ from pathlib import Path
 from smeg.cli.legacy_syntax import NOW_POSITIONAL, REMOVED_OPTIONS, RENAMED_COMMANDS
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.predecessor import RENAMED
-from smeg.steps.member_query import OLD_FIELDS
+from smeg.steps.member_query import SMEGD_FIELDS
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "reference/comparison.md").read_text()
@@ -27,7 +27,7 @@ def test_every_command_that_it_had_is_there_with_its_options() -> None:
     commands = {*NOW_POSITIONAL, *REMOVED_OPTIONS, *RENAMED_COMMANDS} - {"members", "put-service"}
     arguments = [each for listed in (*NOW_POSITIONAL.values(), *REMOVED_OPTIONS.values()) for each in listed]
     expected = [f"`{command}" for command in commands] + [each for each in arguments if not each.startswith("--")]
-    assert [text for text in (*expected, *OLD_FIELDS) if text not in there] == []
+    assert [text for text in (*expected, *SMEGD_FIELDS) if text not in there] == []
 
 
 def test_every_path_of_its_api_is_there() -> None:
