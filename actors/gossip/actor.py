@@ -55,7 +55,7 @@ COUNT_EVERY = 2.0
 QUIET_COUNT_SECONDS = 10.0
 """The same while only UDP heartbeats arrive."""
 LIMITS = Limits()
-CLIENT_LIMITS = replace(LIMITS, keepalive=30.0, unacknowledged=1.5)
+CLIENT_LIMITS = replace(LIMITS, keepalive=30.0, user_timeout=1.5)
 """For a node that cannot be dialled. If its NAT mapping times out, its peers' heartbeats stop, and it pings the peers.
 The kernel aborts the unacknowledged connections 1.5 s later, and the node dials again."""
 

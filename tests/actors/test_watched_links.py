@@ -102,7 +102,7 @@ def listens(port: int) -> bool:
 
 
 def test_a_connection_that_this_node_closes_is_no_evidence(processes: Processes, port: int) -> None:
-    observer = processes.observer({PEER: at(port)}, Limits(idle=0.3))
+    observer = processes.observer({PEER: at(port)}, Limits(idle_timeout=0.3))
     daemon = processes.daemon(PEER, port)
     observer.watch(PEER)
     assert observer.dials(PEER)
@@ -164,7 +164,7 @@ def test_a_single_report_of_this_hosts_address_makes_it_dial_another_peer(proces
 
 
 def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(processes: Processes, port: int) -> None:
-    observer = processes.observer({PEER: at(port)}, Limits(connect=0.5))
+    observer = processes.observer({PEER: at(port)}, Limits(connect_timeout=0.5))
     # All periodic timers start again at this time.
     actor, now = observer.actor, time.monotonic() + 100
 

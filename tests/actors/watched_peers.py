@@ -27,7 +27,7 @@ from tests.edges.transports import HOST, fill
 from tests.helpers.builders import MadeMesh, Node, NodeStore
 from tests.helpers.nodes import GENEROUS
 
-LIMITS = Limits(handshake=0.5, answer=1.0, connect=3.0, min_backoff=0.05, max_backoff=2.0)
+LIMITS = Limits(min_handshake=0.5, min_hello_reply_wait=1.0, connect_timeout=3.0, min_backoff=0.05, max_backoff=2.0)
 """`connect` is long because the machine may stall this process. With a shorter limit, a host that refuses connections
 could then seem silent."""
 HOME = MadeMesh("home")

@@ -27,7 +27,7 @@ IP_MINTTL = 21
 
 def patient(limits: Limits) -> Limits:
     """The kernel does not end a connection by itself while a test runs."""
-    return replace(limits, unacknowledged=3000.0)
+    return replace(limits, user_timeout=3000.0)
 
 
 @pytest.fixture

@@ -71,7 +71,7 @@ def test_a_restarted_daemon_is_seen_as_lost_then_refusing_then_connected(outside
 
 
 def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) -> None:
-    client = outside.node(Limits(min_backoff=0.1, max_backoff=2.0, connect=500.0, answer=500.0))
+    client = outside.node(Limits(min_backoff=0.1, max_backoff=2.0, connect_timeout=500.0, min_hello_reply_wait=500.0))
     gone = Endpoint(HOST, free_port())
     now, waits = 1000.0, []
     client.transport.dial(bytes(32), (gone,), now)
@@ -98,7 +98,7 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
 
 
 def test_a_host_that_is_late_with_handshakes_gets_ever_more_time_until_it_has_answered(outside: Outside) -> None:
-    limits = Limits(handshake=3.0, min_backoff=1.0, max_backoff_if_accepted=1.0)
+    limits = Limits(min_handshake=3.0, min_backoff=1.0, max_backoff_if_accepted=1.0)
     server, client = outside.node(), outside.node(limits)
     now = 1000.0
     client.transport.dial(server.key, (server.at(),), now)
@@ -244,7 +244,7 @@ def test_no_more_keys_are_dialled_than_the_limit(outside: Outside) -> None:
 
 
 def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outside) -> None:
-    limits = Limits(idle=0.5)
+    limits = Limits(idle_timeout=0.5)
     server, client = outside.pair(limits)
     used = [time.monotonic()]
 
@@ -256,7 +256,7 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
     assert until(use, server, client)
     # On a busy machine, this process may be unable to use the connection for that long.
     rested = max(later - sooner for sooner, later in pairwise(used))
-    assert not client.events_of(ClosedIdle) or rested > limits.idle / 2
+    assert not client.events_of(ClosedIdle) or rested > limits.idle_timeout / 2
     assert until(lambda: client.events_of(ClosedIdle), server, client)
     assert until(lambda: server.count("connections-in") == 0, server, client)
     assert not client.transport.reaches(server.key)
@@ -265,7 +265,7 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
 
 
 def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outside: Outside) -> None:
-    client = outside.node(Limits(idle=0.5, min_backoff=0.02, max_backoff=0.1))
+    client = outside.node(Limits(idle_timeout=0.5, min_backoff=0.02, max_backoff=0.1))
     client.transport.dial(bytes(32), (Endpoint(HOST, free_port()),), time.monotonic())
 
     assert until(lambda: len(client.refusals()) >= 2, client)
@@ -291,7 +291,7 @@ def test_dialling_again_out_of_turn_waits_for_nothing_and_changes_no_turn(outsid
 def test_a_host_that_does_not_answer_is_given_up_before_one_that_lets_itself_be_connected_with(
     outside: Outside,
 ) -> None:
-    client = outside.node(Limits(connect=0.2, answer=30.0, handshake=30.0))
+    client = outside.node(Limits(connect_timeout=0.2, min_hello_reply_wait=30.0, min_handshake=30.0))
     hole, silent = Endpoint(HOST, outside.black_hole()), Endpoint(HOST, outside.silent_port())
     client.transport.dial(bytes(32), (hole, silent), time.monotonic())
 

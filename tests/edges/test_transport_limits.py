@@ -27,7 +27,7 @@ from tests.helpers.nodes import GENEROUS
 
 
 def test_random_bytes_and_silent_connections_are_shed_and_cost_little(outside: Outside) -> None:
-    server, member = outside.pair(Limits(silent=0.5, non_member_lifetime=600))
+    server, member = outside.pair(Limits(min_first_message_wait=0.5, non_member_lifetime=600))
     before, files = resident(), len(os.listdir("/proc/self/fd"))
     noise = random.Random(5)
     with ExitStack() as stack:
@@ -126,7 +126,7 @@ def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end
 
 
 def test_a_stranger_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:
-    server = outside.node(Limits(non_member_lifetime=0.8, silent=0.4))
+    server = outside.node(Limits(non_member_lifetime=0.8, min_first_message_wait=0.4))
     stranger, member = outside.dealer(server), outside.member(server)
     stranger.send_multipart([MESH.encode(), b"J", b"x"])
     member.send_multipart([MESH.encode(), b"M", b"x"])
@@ -139,7 +139,7 @@ def test_a_stranger_that_stays_too_long_is_cut_and_members_stay(outside: Outside
 
 
 def test_a_silent_connection_is_cut_first(outside: Outside) -> None:
-    server = outside.node(Limits(silent=0.3))
+    server = outside.node(Limits(min_first_message_wait=0.3))
     silent = outside.dealer(server)
 
     assert until(lambda: server.count("connections-cut"), server)
@@ -165,7 +165,9 @@ def test_strangers_who_hold_connections_crowd_each_other_out_and_no_member(outsi
 
 
 def test_silent_connections_of_one_address_keep_neither_strangers_nor_members_out(outside: Outside) -> None:
-    server = outside.node(Limits(max_inbound=60, max_non_member_connections=8, max_silent_per_address=30, silent=60.0))
+    server = outside.node(
+        Limits(max_inbound=60, max_non_member_connections=8, max_silent_per_address=30, min_first_message_wait=60.0)
+    )
     elsewhere = outside.tcp(server, source="127.0.0.2")
     for _ in range(200):
         outside.tcp(server)

@@ -17,7 +17,13 @@ from smeg.schedule import Schedule
 
 
 def reasons_of_failed_dials(hosts: list[str]) -> dict[str, Reason]:
-    transport = Transport(Secret(bytes(31) + bytes([8])), "*", 0, Limits(connect=30.0, answer=30.0), random.Random(1))
+    transport = Transport(
+        Secret(bytes(31) + bytes([8])),
+        "*",
+        0,
+        Limits(connect_timeout=30.0, min_hello_reply_wait=30.0),
+        random.Random(1),
+    )
     for place, host in enumerate(hosts, 1):
         transport.dial(place.to_bytes(32, "big"), (Endpoint(host, 5),), time.monotonic())
     reasons = {}

@@ -22,7 +22,9 @@ from smeg.schedule import act_until_settled
 from tests.helpers.nodes import GENEROUS
 
 MESH = "abcdefgh234567"
-QUICK = Limits(handshake=0.5, answer=1.0, min_backoff=0.02, max_backoff=0.2, max_backoff_if_accepted=0.2)
+QUICK = Limits(
+    min_handshake=0.5, min_hello_reply_wait=1.0, min_backoff=0.02, max_backoff=0.2, max_backoff_if_accepted=0.2
+)
 HOST = "127.0.0.1"
 _PORTS_PER_WORKER = 500
 _FIRST_PORT = 12_000 + _PORTS_PER_WORKER * int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))

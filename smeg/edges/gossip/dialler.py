@@ -56,7 +56,7 @@ class Dialler:
         events: list[Event],
     ) -> None:
         self._limits = limits
-        self._user_timeout = limits.unacknowledged
+        self._user_timeout = limits.user_timeout
         self._rng = rng
         self._targets: dict[bytes, Target] = {}
         self._by_routing_id: dict[bytes, Target] = {}
@@ -163,14 +163,14 @@ class Dialler:
         if target is None or attempt is None or attempt.answered_at is None or source is None:
             return
         # Leave new connections alone, or two multihomed hosts would make each other reconnect forever.
-        is_new = now < attempt.answered_at + self._limits.handshake
+        is_new = now < attempt.answered_at + self._limits.min_handshake
         if not is_new and is_private(attempt.endpoint.host) and attempt.endpoint.host != str(source):
             self._reconnect(target, attempt, now)
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Apply new TCP keepalive times. libzmq sets them only on new connections, so open ones are replaced."""
         set_keepalive(self.socket, limits)
-        self._user_timeout = limits.unacknowledged
+        self._user_timeout = limits.user_timeout
         for target in self._targets.values():
             if target.attempt is not None and target.attempt.answered_at is not None:
                 self._reconnect(target, target.attempt, now)
@@ -178,7 +178,7 @@ class Dialler:
     def _add_or_update_target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
         """Returns None if the target is new and has no usable endpoint, or if `max_outbound` is reached."""
         usable = []
-        for endpoint in endpoints[: self._limits.endpoints]:
+        for endpoint in endpoints[: self._limits.max_endpoints]:
             if address := canonical_endpoint(endpoint):
                 usable.append(address)
             else:
@@ -277,7 +277,7 @@ class Dialler:
                 self._fail(target, attempt, Reason.NO_HANDSHAKE, now)
             case zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL if attempt.descriptor is not None:
                 # Either side's handshake may time out first. The errno depends on that, but the elapsed time does not.
-                timed_out = now - attempt.connected_at >= self._limits.handshake / 2
+                timed_out = now - attempt.connected_at >= self._limits.min_handshake / 2
                 self._fail(target, attempt, Reason.HANDSHAKE_TIMEOUT if timed_out else Reason.NO_HANDSHAKE, now)
 
     def act(self, schedule: Schedule) -> None:
@@ -293,7 +293,7 @@ class Dialler:
     def _handle_deadline(self, target: Target, now: float) -> None:
         attempt = target.attempt
         if attempt is None:
-            if now >= target.wanted_at + self._limits.idle:
+            if now >= target.wanted_at + self._limits.idle_timeout:
                 del self._targets[target.curve]
             else:
                 self._try_next(target, now)
@@ -363,7 +363,7 @@ class Dialler:
     def _reconnect(self, target: Target, attempt: Attempt, now: float) -> None:
         """Retry the same endpoint. The backoff is reset if the connection was stable."""
         lifetime = now - (attempt.answered_at or now)
-        if lifetime >= self._limits.stable:
+        if lifetime >= self._limits.stable_after:
             target.failures = 0
         target.wanted_at = now
         if not attempt.is_redial:

@@ -45,7 +45,7 @@ class Attempt(Struct):
     def deadline(self, limits: Limits) -> float:
         """When the attempt times out or, once its hello is answered, when the connection counts as idle."""
         if self.answered_at is not None:
-            return self.used_at + limits.idle
+            return self.used_at + limits.idle_timeout
         if self.failed_at is not None:
             return self.failed_at + RETRY_REPORT_TIMEOUT
         if self.descriptor is None:
@@ -89,13 +89,13 @@ class Target(Struct):
     def connect_timeout(self, limits: Limits) -> float:
         """The TCP connect timeout in seconds. It doubles once all endpoints have failed, as the link may be slow."""
         has_tried_all = self.failures >= len(self.endpoints)
-        return max(limits.connect * (2 if has_tried_all else 1), self.rtt.time_for(1))
+        return max(limits.connect_timeout * (2 if has_tried_all else 1), self.rtt.time_for(1))
 
     def deadline(self, limits: Limits) -> float:
         """When the `Dialler` must next retry, time out or drop this target."""
         if self.attempt is not None:
             return self.attempt.deadline(limits)
-        return min(self.retry_at, self.wanted_at + limits.idle)
+        return min(self.retry_at, self.wanted_at + limits.idle_timeout)
 
     def extend_timeout(self, attempt: Attempt) -> bool:
         """Raise the handshake timeout after `attempt` has timed out: a host that accepted the connection may be

@@ -44,7 +44,7 @@ class Limits(Struct, frozen=True):
     """Non-member connections while no member is connected. Every two member connections lower it by one."""
     max_outbound: int = 512
     """Keys that this node dials at the same time."""
-    endpoints: int = 8
+    max_endpoints: int = 8
     """Endpoints that are tried for one key. The rest are ignored."""
     batch: int = 256
     """Messages that one `receive` takes from each socket."""
@@ -69,44 +69,44 @@ class Limits(Struct, frozen=True):
     """Bytes of one member's messages that carry WireGuard packets."""
     non_member_lifetime: float = 60.0
     """The maximum lifetime of a non-member connection."""
-    silent: float = 5.0
+    min_first_message_wait: float = 5.0
     """The minimum timeout for an inbound connection's first message (`first_message_timeout`)."""
     max_silent_per_address: int = 256
     """Connections without a first message, per source address. Beyond this, the oldest is closed."""
     max_undelivered: int = 14 * 1024 * 1024
     """Bytes that may arrive on one connection beyond those that were delivered and those that fit into its queue."""
-    handshake: float = 3.0
+    min_handshake: float = 3.0
     """The minimum timeout of an outbound handshake (`handshake_timeout`)."""
     max_handshake: float = 30.0
     """The upper bound of all handshake timeouts, whatever the RTT."""
     keepalive: float = 120.0
     """Idle time before a TCP keepalive probe. The server side waits `INBOUND_KEEPALIVE_FACTOR` times as long, because
     one side's probes suffice."""
-    unacknowledged: float = 15.0
+    user_timeout: float = 15.0
     """The minimum TCP user timeout: how long sent data may stay unacknowledged. It grows with the RTT."""
-    connect: float = 2.0
+    connect_timeout: float = 2.0
     """The TCP connect timeout. It doubles once all endpoints have failed, and grows with the RTT."""
-    answer: float = 5.0
+    min_hello_reply_wait: float = 5.0
     """The minimum timeout for the reply to a hello (`handshake_timeout`)."""
     min_backoff: float = 0.1
     max_backoff: float = 30.0
     max_backoff_if_accepted: float = 5.0
     """The maximum backoff while the host accepts TCP connections, because it may admit this node soon."""
-    stable: float = 10.0
+    stable_after: float = 10.0
     """A connection that lasts this long resets the backoff."""
-    idle: float = 300.0
+    idle_timeout: float = 300.0
     """After this time, an unused outbound connection is closed, and an unreachable, unrequested key is dropped."""
     accept_pause: float = 1.0
     """Time for which no connections are accepted after the file descriptors ran out."""
 
     def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
         """Seconds from an outbound TCP connect to the end of the handshake or, after that, to the hello's reply."""
-        minimum = self.answer if handshake_done else self.handshake
+        minimum = self.min_hello_reply_wait if handshake_done else self.min_handshake
         return max(minimum, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS + handshake_done)))
 
     def first_message_timeout(self, rtt: RoundTrip) -> float:
         """Seconds from accepting a connection to its first message."""
-        return max(self.silent, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
+        return max(self.min_first_message_wait, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
 
     def within(self, files: int) -> Limits:
         """These limits, lowered to fit an open-file limit of `files`. A quarter of the descriptors stays free, because
@@ -163,7 +163,7 @@ def set_keepalive(socket: zmq.Socket[bytes], limits: Limits) -> None:
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(limits.keepalive))
     socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(min(limits.keepalive, UNMEASURED_TIMEOUT) / 2)))
     # This timeout also applies to the connect, when the RTT is still unknown.
-    socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.unacknowledged, UNMEASURED_TIMEOUT)))
+    socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.user_timeout, UNMEASURED_TIMEOUT)))
 
 
 def _seed_routing_ids() -> None:
