@@ -68,10 +68,10 @@ class Disk(Protocol):
 
     def forget_root(self, mesh: str) -> None: ...
 
-    def only_here(self) -> frozenset[str]:
+    def unbacked_meshes(self) -> frozenset[str]:
         """The meshes whose admin or root keys are in no backup."""
 
-    def roots_only_here(self) -> frozenset[str]: ...
+    def unbacked_roots(self) -> frozenset[str]: ...
 
     def close(self) -> None: ...
 
@@ -216,16 +216,18 @@ class StoreActor(Actor):
     def _back_up(self, request_id: int, now: float) -> Iterable[Message]:
         self._write_pending(now)
         try:
-            only_here = sorted(self.disk.only_here())
-            return [m.Reply(request_id, Archive(archive=str(self.disk.take_backup()), meshes=only_here, changed=True))]
+            unbacked_meshes = sorted(self.disk.unbacked_meshes())
+            return [
+                m.Reply(request_id, Archive(archive=str(self.disk.take_backup()), meshes=unbacked_meshes, changed=True))
+            ]
         except LocalError as error:
             return [m.Reply(request_id, problem=error.problem)]
 
     def _mark_keys_as_copied(self, request_id: int, write_mark: Callable[[], None]) -> Iterable[Message]:
         try:
-            before = self.disk.only_here(), self.disk.roots_only_here()
+            before = self.disk.unbacked_meshes(), self.disk.unbacked_roots()
             write_mark()
-            changed = before != (self.disk.only_here(), self.disk.roots_only_here())
+            changed = before != (self.disk.unbacked_meshes(), self.disk.unbacked_roots())
         except LocalError as error:
             return [m.Reply(request_id, problem=error.problem)]
         return [m.Reply(request_id, Changed(changed=changed)), *self._keys_without_backup()]
@@ -233,6 +235,6 @@ class StoreActor(Actor):
     def _keys_without_backup(self) -> Iterable[Message]:
         """Report the root and admin keys that exist only on this node, in no backup."""
         try:
-            return [m.KeysWithoutBackup(self.disk.only_here(), self.disk.roots_only_here())]
+            return [m.KeysWithoutBackup(self.disk.unbacked_meshes(), self.disk.unbacked_roots())]
         except LocalError:
             return []

@@ -37,9 +37,9 @@ from smeg.control_protocol import Command
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
-from smeg.edges.host_setup.trace_check import checked_by_kernel
+from smeg.edges.host_setup.trace_check import verify_with_kernel
 from smeg.edges.serving.control import ControlServer
-from smeg.edges.system.own_process import own_process
+from smeg.edges.system.own_process import own_resource_usage
 from smeg.edges.system.sd_notify import Watchdog
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
@@ -171,7 +171,7 @@ class ControlActor(Actor):
         elif command is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
         elif command is WHY and self._has_interfaces:
-            self._reply(pending.client, checked_by_kernel(QUERIES[command](query, arguments)))
+            self._reply(pending.client, verify_with_kernel(QUERIES[command](query, arguments)))
         elif command in QUERIES:
             self._reply(pending.client, QUERIES[command](query, arguments))
         else:
@@ -195,7 +195,7 @@ class ControlActor(Actor):
     def _metrics(self, now: float) -> str:
         addresses = self._registry.slots if self._registry is not None else {}
         queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
-        return self._dashboard.metrics(now, queues, own_process())
+        return self._dashboard.metrics(now, queues, own_resource_usage())
 
     def _with_admin_hint(self, problem: Problem, command: Command) -> Problem:
         with suppress(LocalError):

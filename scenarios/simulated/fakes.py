@@ -126,10 +126,10 @@ class MemoryDisk:
     def forget_root(self, mesh: str) -> None:
         pass
 
-    def only_here(self) -> frozenset[str]:
+    def unbacked_meshes(self) -> frozenset[str]:
         return frozenset()
 
-    def roots_only_here(self) -> frozenset[str]:
+    def unbacked_roots(self) -> frozenset[str]:
         return frozenset()
 
     def close(self) -> None:

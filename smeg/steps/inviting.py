@@ -10,7 +10,7 @@ from smeg.commands.invitations import INVITE, LIST_TOKENS, AdmissionArguments, I
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
 from smeg.documents.endpoints import is_private, parse_endpoint
-from smeg.edges.serving.code_offering import offer_token, open_at_router
+from smeg.edges.serving.code_offering import offer_token, request_port_mapping
 from smeg.edges.serving.control_client import default_socket
 from smeg.edges.serving.control_group import group_of
 from smeg.errors import LocalError, RemoteError
@@ -53,7 +53,7 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | N
     lan = lan_endpoint(endpoints, endpoint)
     local = lan or endpoint
     number, words = offer_token(token, CODE_SECONDS, local.port, group_of(control_socket or default_socket()))
-    router_mapping = open_at_router(local.port) if is_private(local.host) and _uses_port_mapping(ask) else None
+    router_mapping = request_port_mapping(local.port) if is_private(local.host) and _uses_port_mapping(ask) else None
     return Code(number, words, endpoint, lan) if router_mapping is None else Code(number, words, router_mapping, local)
 
 

@@ -14,7 +14,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.routes import WHY, Trace
 from smeg.commands.rules import Allowed, Connection
-from smeg.edges.underlay.pings import echoes
+from smeg.edges.underlay.pings import ping_once
 from smeg.errors import LocalError
 from smeg.rules.services import read_service
 from smeg.steps.network_namespace import shares_namespace_with_daemon
@@ -126,7 +126,7 @@ def _failure_hint(verdict: Allowed, attempts: Sequence[ConnectAttempt], is_membe
             "the other"
         )
     ipv6_addresses = (each["address"] for each in attempts if ":" in each["address"])
-    if is_member and any(echoes(address, _PING_TIMEOUT_SECONDS) for address in ipv6_addresses):
+    if is_member and any(ping_once(address, _PING_TIMEOUT_SECONDS) for address in ipv6_addresses):
         return (
             f"{target} answers pings, so a firewall there or on this host probably drops the packets for this port; "
             "allow the port for the mesh's interface in that firewall"

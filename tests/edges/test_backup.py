@@ -47,7 +47,7 @@ def backed_up(folder: Path) -> bytes:
     mesh = create_mesh("home", loaded.identity, loaded.curve, secret("w"), "smeg-home", 51820, os.urandom, WALL)
     store.save_mesh(mesh)
     write_shares_file(folder, SHARED)
-    assert store.only_here() == {mesh.id}
+    assert store.unbacked_meshes() == {mesh.id}
     archive = store.take_backup().read_bytes()
     store.close()
     return archive
@@ -64,7 +64,7 @@ def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: 
     assert replace(new, meshes=(replace(new.meshes[0], restored=0, stale=False),)) == old
     assert not list((tmp_path / "new").glob(".*"))
     store = Store(tmp_path / "new", os.urandom)
-    assert store.only_here() == frozenset()
+    assert store.unbacked_meshes() == frozenset()
     store.close()
     with pytest.raises(LocalError, match="already meshes"):
         restore_archive(tmp_path / "new", archive)

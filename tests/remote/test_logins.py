@@ -11,7 +11,7 @@ import pytest
 
 from smeg.edges.ssh import logins
 from smeg.edges.ssh.connection import Connection
-from smeg.edges.ssh.logins import log_in_to_member, read_login, remember_login
+from smeg.edges.ssh.logins import log_in_to_member, read_login, save_login
 from smeg.edges.ssh.settings import MeshNames, Setting, as_options, key_file
 from smeg.errors import LocalError
 from smeg.replacing import replace
@@ -64,7 +64,7 @@ def test_the_user_the_port_the_key_and_the_verified_host_key_are_saved(
     alice: SshUser, key: Path, port: int, tmp_path: Path
 ) -> None:
     alice.configure(f"Host web\nHostName ::1\nUser bob\nPort {port}")
-    remember_login(first_login(alice, "web", key), NODE, ADDRESS)
+    save_login(first_login(alice, "web", key), NODE, ADDRESS)
     assert saved_file(alice).read_text().endswith(f"\n{NODE} {host_key(tmp_path / 'web')}\n")
     alice.configure("")
     alice.known_hosts.unlink()
@@ -76,7 +76,7 @@ def test_a_key_whose_file_is_named_after_the_host_is_found_again(alice: SshUser,
     (alice.home / "web").symlink_to(key)
     alice.configure(f'IdentityFile "{alice.home}/%n"\nHost web\nHostName ::1')
     with closing(Connection.open(alice.account, f"bob@web:{port}")) as connection:
-        remember_login(read_login(connection), NODE, ADDRESS)
+        save_login(read_login(connection), NODE, ADDRESS)
     assert f"# identityfile {alice.home}/web\n" in saved_file(alice).read_text()
 
 
@@ -85,7 +85,7 @@ def test_the_port_that_ssh_has_dialled_is_saved_if_the_port_of_sshd_is_closed_in
 ) -> None:
     with sshd(tmp_path / "hidden", key, "127.0.0.1") as hidden:
         login = replace(first_login(alice, f"bob@[::1]:{port}", key), accepted_port=hidden)
-        remember_login(login, NODE, ADDRESS)
+        save_login(login, NODE, ADDRESS)
     assert log_in(alice)[0] == "bob"
 
 
@@ -95,11 +95,11 @@ def test_a_machine_without_the_host_key_of_the_member_gets_no_login(
     with sshd(tmp_path / "clone", key, "127.0.0.1", port):
         clone = first_login(alice, f"bob@127.0.0.1:{port}", key)
     with pytest.raises(LocalError, match="other host keys"):
-        remember_login(clone, NODE, ADDRESS)
+        save_login(clone, NODE, ADDRESS)
     assert not saved_file(alice).exists()
-    remember_login(first_login(alice, f"bob@[::1]:{port}", key), NODE, ADDRESS)
+    save_login(first_login(alice, f"bob@[::1]:{port}", key), NODE, ADDRESS)
     with pytest.raises(LocalError, match="has the login"):
-        remember_login(clone, NODE, ADDRESS)
+        save_login(clone, NODE, ADDRESS)
 
 
 def test_a_login_of_release_5_works_and_refuses_another_host_key(

@@ -20,7 +20,7 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import restore_archive
-from smeg.edges.disk.backup_encryption import check, seal, unseal
+from smeg.edges.disk.backup_encryption import check_integrity, seal, unseal
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.keyfiles import ensure_private_folder
 from smeg.edges.disk.lock import StateLock
@@ -161,7 +161,7 @@ def _archive_without_daemon(folder: Path) -> tuple[bytes, frozenset[str]]:
         hint = "give the configuration file of smeg-node with --config, or run this as root"
         raise LocalError("no-state", f"there is no state of smeg-node in {folder}", hint)
     with closing(Store(folder, os.urandom)) as store:
-        return _read_and_remove(store.take_backup()), store.only_here()
+        return _read_and_remove(store.take_backup()), store.unbacked_meshes()
 
 
 def _mark_backed_up(folder: Path, meshes: frozenset[str]) -> None:
@@ -176,7 +176,7 @@ def read_encrypted(file: Path, command: str) -> bytes:
     except OSError as error:
         message = f"cannot read {file}: {error.strerror}"
         raise LocalError("file-failed", message, f"give a file from `smeg-cli {command}`") from None
-    check(ciphertext)  # Reject a file of another format before the passphrase is asked for.
+    check_integrity(ciphertext)  # Reject a file of another format before the passphrase is asked for.
     return ciphertext
 
 

@@ -17,7 +17,7 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.routes import WHY
 from smeg.edges.system.argument_types import BoundedInt
-from smeg.edges.underlay.pings import echoes
+from smeg.edges.underlay.pings import ping_once
 from smeg.errors import LocalError
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
 from smeg.steps.pings import denial_of_ping, ping_command, ping_destination
@@ -57,7 +57,7 @@ def ping(settings: CliSettings, node: str, count: int) -> int:
 def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -> list[str]:
     """Ping each of `addresses` (by name) once, in parallel. Returns the names that replied."""
     with ThreadPoolExecutor(MAX_PINGED) as pool:
-        times = pool.map(lambda address: echoes(address, timeout, source), addresses.values())
+        times = pool.map(lambda address: ping_once(address, timeout, source), addresses.values())
         return [name for name, seconds in zip(addresses, times, strict=True) if seconds is not None]
 
 

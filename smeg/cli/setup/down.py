@@ -29,7 +29,7 @@ from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_ma
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses, mesh_interfaces
 from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.processes import arguments_of, path_option, ssh_login
-from smeg.edges.system.service import NAME, program
+from smeg.edges.system.service import NAME, executable_path
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.replacing import replace
@@ -216,7 +216,7 @@ def _stop_daemon(meshes: list[MeshRow]) -> None:
 
     if remaining_interfaces():
         # A daemon that was killed leaves its interfaces behind.
-        error = run([str(program()), "--clean-up"], timeout=_CLEAN_UP_SECONDS).error
+        error = run([str(executable_path()), "--clean-up"], timeout=_CLEAN_UP_SECONDS).error
         if names := sorted(remaining_interfaces()):
             message = f"smeg-node is stopped, but {', '.join(names)} can still carry traffic"
             hint = f"run `ip link delete {names[0]}`, and then this command again"

@@ -43,8 +43,8 @@ def seal(content: bytes, passphrase: Secret) -> bytes:
 
 
 def unseal(sealed: bytes, passphrase: Secret) -> bytes:
-    """The inverse of `seal`. Raises the `LocalError`s of `check`, and `wrong-passphrase`."""
-    check(sealed)
+    """The inverse of `seal`. Raises the `LocalError`s of `check_integrity`, and `wrong-passphrase`."""
+    check_integrity(sealed)
     header = _HEADER.match(sealed)
     parameters = _SCRYPT_PARAMETERS.fullmatch(header[2]) if header is not None else None
     if header is None or parameters is None:
@@ -63,7 +63,7 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
         raise LocalError("wrong-passphrase", "wrong passphrase", "try again") from None
 
 
-def check(sealed: bytes) -> None:
+def check_integrity(sealed: bytes) -> None:
     """Check that this is a complete backup in a supported format, before anybody types a passphrase.
 
     Raises `LocalError`: `not-a-backup`, `backup-newer`, `backup-damaged`."""

@@ -243,11 +243,11 @@ class Store:
         with store_errors(f"delete the root key in {folder.path}"):
             folder.forget_root()
 
-    def only_here(self) -> frozenset[str]:
+    def unbacked_meshes(self) -> frozenset[str]:
         """The meshes with a root or admin key that has been saved nowhere else."""
         return self._meshes_where(MeshFolder.has_keys_without_copy)
 
-    def roots_only_here(self) -> frozenset[str]:
+    def unbacked_roots(self) -> frozenset[str]:
         """The meshes with a root key that has been saved nowhere else."""
         return self._meshes_where(MeshFolder.has_root_without_copy)
 

@@ -16,7 +16,7 @@ from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, Packet, RouteLo
 from smeg.problems.kind import without_surrogates
 
 
-def checked_by_kernel(predicted: Trace) -> Trace:
+def verify_with_kernel(predicted: Trace) -> Trace:
     """Add the kernel's result. If packets do not enter a mesh as predicted, show the real first hop and the cause."""
     try:
         return _verify(predicted)

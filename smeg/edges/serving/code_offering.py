@@ -44,7 +44,7 @@ def offer_token(token: str, seconds: float, port: int, group: int | None = None)
     raise LocalError("code-failed", "the process that serves codes did not answer", "try again")
 
 
-def open_at_router(port: int) -> Endpoint | None:
+def request_port_mapping(port: int) -> Endpoint | None:
     """Have the code server map its TCP port on the NAT router. Returns the external endpoint, or None on failure."""
     with suppress(OSError), _connect_local(port) as connection:
         connection.settimeout(_ROUTER_TIMEOUT)

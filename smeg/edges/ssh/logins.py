@@ -68,7 +68,7 @@ def read_login(connection: Connection) -> Login:
     return Login(connection.account, connection.destination, connection.options, port, connection.fingerprint)
 
 
-def remember_login(login: Login, node: str, address: IPv6Address) -> None:
+def save_login(login: Login, node: str, address: IPv6Address) -> None:
     """Save a login for the member that the machine claims to be. `address` is that member's mesh address.
 
     The claim is unverified, and a cloned machine makes it in good faith. So a saved login for another host is never

@@ -17,7 +17,7 @@ OPEN_FILES = 65536
 aborts the process if it runs out of file descriptors."""
 
 
-def own_process() -> ProcessUsage:
+def own_resource_usage() -> ProcessUsage:
     """The resident memory and the CPU time since the start."""
     used = resource.getrusage(resource.RUSAGE_SELF)
     try:

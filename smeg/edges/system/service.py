@@ -53,7 +53,7 @@ _MAX_LOG = 1024 * 1024
 """In bytes. If the log is larger, the next start begins a new one."""
 
 
-def program(name: str = NAME) -> Path:
+def executable_path(name: str = NAME) -> Path:
     """The path of an executable of this installation. Raises `LocalError` (`program-missing`)."""
     sibling = programs_folder() / name
     found = str(sibling) if os.access(sibling, os.X_OK) else shutil.which(name)
@@ -64,7 +64,9 @@ def program(name: str = NAME) -> Path:
 
 def unit_text(name: str = NAME) -> str:
     """The unit for systemd, with the path of this installation's program."""
-    return re.sub(rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(program(found[1])), _shipped_text(f"{name}.service"))
+    return re.sub(
+        rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(executable_path(found[1])), _shipped_text(f"{name}.service")
+    )
 
 
 def _shipped_text(file: str) -> str:
@@ -173,7 +175,7 @@ class Systemd:
         if _systemctl_output("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
             return None
         if _systemctl_output("show", "--property=ExecMainStatus", "--value", self._unit) == _EXIT_EXEC and (
-            hidden := hidden_from_service(self._name, [program(self._name), Path(sys.executable)])
+            hidden := hidden_from_service(self._name, [executable_path(self._name), Path(sys.executable)])
         ):
             return hidden
         invocation = _systemctl_output("show", "--property=InvocationID", "--value", self._unit)
@@ -218,7 +220,12 @@ class Background:
             with open(os.open(self._file, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o640), "ab") as log:
                 self._log_offset = log.tell()
                 self._process = subprocess.Popen(
-                    [program()], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
+                    [executable_path()],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    cwd="/",
+                    start_new_session=True,
                 )
         except OSError as error:
             raise LocalError(

@@ -74,7 +74,7 @@ class Echo:
             self.socket.close()
 
 
-def echoes(address: str, seconds: float, source: str = "::") -> float | None:
+def ping_once(address: str, seconds: float, source: str = "::") -> float | None:
     """Ping once, and return the RTT in seconds. None after a timeout, or if this user may not send echo requests."""
     echo = Echo(address, source)
     started = time.monotonic()

@@ -27,7 +27,7 @@ from smeg.commands.node import STATUS
 from smeg.commands.values import MeshName
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.edges.ssh.destinations import MAX_PORT
-from smeg.edges.ssh.logins import read_login, remember_login
+from smeg.edges.ssh.logins import read_login, save_login
 from smeg.edges.underlay.addresses import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
@@ -152,7 +152,7 @@ class AddJob:
         self._progress("testing the connection without ssh")
         member = self._await_stable_replies(remote_status, up)
         try:
-            remember_login(login, member["node"], address_of(self._mesh, member))
+            save_login(login, member["node"], address_of(self._mesh, member))
         except LocalError as error:
             self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
         # If the node only responded after its status was read, the connectivity problems in that status are stale.

@@ -20,7 +20,7 @@ from typing import Any, cast
 from smeg.commands.declaration import Call, R
 from smeg.control_protocol import Command, decode_reply, decode_request, encode_reply, encode_request
 from smeg.edges.serving import control_client
-from smeg.edges.underlay.pings import Echo, echoes
+from smeg.edges.underlay.pings import Echo, ping_once
 from smeg.errors import LocalError, Problem, SmegError
 
 _PING_REQUEST = "echo"
@@ -69,7 +69,7 @@ def _execute(request: Command, socket: Path, timeout: float) -> Mapping[str, Any
     with closing(Echo(address)) as echo:
         if echo.socket is None:
             raise LocalError("no-permission", f"user {os.geteuid()} cannot open a socket for pings", "run this as root")
-    return {"answered": echoes(address, _PING_TIMEOUT_SECONDS) is not None}
+    return {"answered": ping_once(address, _PING_TIMEOUT_SECONDS) is not None}
 
 
 def _main(socket: str, timeout: str) -> None:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.serving.code_offering import offer_token, open_at_router
+from smeg.edges.serving.code_offering import offer_token, request_port_mapping
 
 
 def offer_code(port: int) -> Endpoint | None:
     """Offers an invitation code for five seconds. Returns the endpoint that the router has opened for it."""
     offer_token("smeg1.token", 5.0, port)
-    return open_at_router(port)
+    return request_port_mapping(port)

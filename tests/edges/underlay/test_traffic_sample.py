@@ -13,7 +13,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.edges.gossip.dial_back import start_attempt
-from smeg.edges.underlay.pings import echoes
+from smeg.edges.underlay.pings import ping_once
 from smeg.edges.underlay.traffic_sample import TrafficSample
 from tests.helpers.builders import MadeMesh, NodeStore, secret
 from tests.helpers.nodes import GENEROUS, make_world, wait_for
@@ -36,7 +36,7 @@ def ping(size: int) -> None:
 
 PINGS: dict[str, Callable[[], object]] = {
     "routine": dial_back,
-    "doctor": lambda: echoes("::1", GENEROUS),
+    "doctor": lambda: ping_once("::1", GENEROUS),
     "usual": lambda: ping(56),
     "empty": lambda: ping(0),
     "short": lambda: ping(7),
