@@ -30,7 +30,7 @@ from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.replacing import replace
 
-__all__ = ["KEYS", "Config", "PublicEndpoint", "control_socket", "default_text", "defaults", "parse", "table"]
+__all__ = ["KEYS", "Config", "HostPort", "control_socket", "default_text", "defaults", "markdown_table", "parse"]
 
 _SHORT_TYPE_CHARACTERS = 40
 

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from smeg.config.configuration import KEYS, Config, PublicEndpoint, defaults, parse
+from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.foreign_keys import NO_LONGER_USED
-from smeg.config.values import public_endpoint, zone
+from smeg.config.values import HostPort, public_endpoint, zone
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Command
 from smeg.model.routes.load_balancing import DEFAULT
@@ -41,10 +41,10 @@ def test_every_key_takes_effect() -> None:
         gossip_port=0,
         gossip_address="*",
         public_endpoint=(
-            PublicEndpoint("2001:db8::1"),
-            PublicEndpoint("2001:db8::2", 51801),
-            PublicEndpoint("192.0.2.1"),
-            PublicEndpoint("host.example", 51802),
+            HostPort("2001:db8::1"),
+            HostPort("2001:db8::2", 51801),
+            HostPort("192.0.2.1"),
+            HostPort("host.example", 51802),
         ),
         ip_discovery="peers",
         port_mapping=True,
@@ -63,13 +63,13 @@ def test_every_key_takes_effect() -> None:
         export_routes=(PrefixRule(IPv6Network("2001:db8:2::/48"), False),),
         weight=255,
         shards=8,
-        exit_probe=(PublicEndpoint("2001:db8::99", 443),),
+        exit_probe=(HostPort("2001:db8::99", 443),),
         dns_address=(IPv6Address("::1"), IPv4Address("127.0.0.53"), IPv6Address("fd00::53")),
         dns_port=53,
         dns_resolved=False,
         dns_zone="mesh.internal",
-        dns_upstream=(PublicEndpoint("192.0.2.53", 53), PublicEndpoint("::1", 5335)),
-        device_dns=(PublicEndpoint("127.0.0.1", 53),),
+        dns_upstream=(HostPort("192.0.2.53", 53), HostPort("::1", 5335)),
+        device_dns=(HostPort("127.0.0.1", 53),),
         container_dns=True,
         hosts_file="/etc/hosts",
         meshes={
@@ -86,7 +86,7 @@ def test_every_key_takes_effect() -> None:
         pre_down=(Command(("/bin/true", "two words")),),
         post_down=(Command(("/bin/true",)),),
         hook_timeout=3.0,
-        metrics_listen=(PublicEndpoint("::1", 9478),),
+        metrics_listen=(HostPort("::1", 9478),),
         log_level="debug",
         log_format="json",
     )
@@ -230,7 +230,7 @@ def test_names_for_homes_may_be_in_the_zone_that_is_reserved_for_them() -> None:
     st.none() | st.integers(1, 65535),
 )
 def test_endpoints_are_read_as_they_are_written(host: str, port: int | None) -> None:
-    endpoint = PublicEndpoint(host, port)
+    endpoint = HostPort(host, port)
     assert public_endpoint(str(endpoint)) == endpoint
 
 
