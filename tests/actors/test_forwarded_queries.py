@@ -99,7 +99,7 @@ def test_a_change_of_the_servers_is_followed(bench, resolver, host_has, has_move
     assert host.ask() == "192.0.2.1"
     host_has(scope(resolver(giving("192.0.2.2"))))
     if has_moved:
-        host.queries.forget_network()
+        host.queries.reset()
     else:
         host.now += VALID_FOR
     assert host.ask() == "192.0.2.2"

@@ -169,7 +169,9 @@ def test_a_user_who_cannot_start_the_daemon_gets_no_configuration(
 def test_a_user_at_a_terminal_can_stop_the_removal_of_the_last_admin(daemon: CannedDaemon, stopped: bool) -> None:
     daemon.answers["parting"] = {"losses": [{"code": "last-admin", "message": "the only admin", "hint": "add one"}]}
     daemon.answers["leave-mesh"] = {}
-    pause = f"from smeg.cli.membership import removal_warnings as w; w.PAUSE = {LONG if stopped else 0.01}"
+    pause = (
+        f"from smeg.cli.membership import removal_warnings as w; w.CANCEL_WINDOW_SECONDS = {LONG if stopped else 0.01}"
+    )
     terminal, end = pty.openpty()
     try:
         with process(daemon.path, "leave-mesh", "paris", setup=pause, stdin=end, start_new_session=True) as leaving:

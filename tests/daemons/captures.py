@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from scenarios.real.hosts import Host, Process
-from smeg.edges.underlay.pings import IDENTIFIER
+from smeg.host.own_pings import ECHO_ID
 from tests.daemons import capture
 from tests.daemons.capture import READY, Seen
 from tests.helpers.nodes import wait_for
@@ -35,7 +35,7 @@ class Captures:
         for name in self._taps:
             seen = self.seen(name)
             # A restarted daemon numbers its own pings from 1 again, with the same identifier.
-            twice = Counter(one.passage for one in seen if one.identifier != IDENTIFIER)
+            twice = Counter(one.passage for one in seen if one.identifier != ECHO_ID)
             found += [f"{name}: {passage}" for passage, times in twice.items() if times > 1]
             found += [f"{name}: {one}" for one in seen if one.kind == "exceeded"]
         return found

@@ -22,7 +22,7 @@ QUEUED = 2.5
 def test_a_far_host_joins_stays_a_peer_and_is_reached_directly() -> None:
     with make_world() as world:
         hosts = [world.host(name) for name in ("one", "other", "far")]
-        underlay = Underlay(world, hosts, netem=False, slows=True)
+        underlay = Underlay(world, hosts, netem=False, can_delay=True)
         # With this role, the other members find out whether the host can be dialled.
         nodes = one, other, far = [Node(host, world.wireguard(), role="auto") for host in hosts]
         all_at_once(node.start for node in nodes)
@@ -53,7 +53,7 @@ def test_a_line_that_has_just_become_slow_loses_no_ping() -> None:
     """An upload fills the queue of a modem within seconds."""
     with make_world() as world:
         hosts = [world.host(name) for name in ("one", "other", "laptop")]
-        underlay = Underlay(world, hosts, netem=False, slows=True)
+        underlay = Underlay(world, hosts, netem=False, can_delay=True)
         nodes = one, _, laptop = [Node(host, world.wireguard()) for host in hosts]
         all_at_once(node.start for node in nodes)
         form_mesh(nodes, MESH)

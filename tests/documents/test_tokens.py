@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 from smeg.documents.certificates import Grant
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, base64, from_base64
-from smeg.documents.pasted_tokens import extract_token
+from smeg.documents.pasted_tokens import TOKEN_PREFIX, extract_token
 from smeg.documents.signing import Document
-from smeg.documents.tokens import HEAD, MAX_CONTACTS, Contact, _checksum, read_token, write_token
+from smeg.documents.tokens import MAX_CONTACTS, Contact, _checksum, read_token, write_token
 from smeg.errors import LocalError
 from tests.documents.json_values import JSON
 from tests.documents.vectors import vectors
@@ -28,7 +28,7 @@ MESH = MadeMesh("tokens")
 INVITE = MESH.invite("one")
 CONTACTS = (Contact(bytes(range(32)), (Endpoint("192.0.2.1", 51800), Endpoint("::1", 5))),)
 OWN = write_token("home", MESH.admin, INVITE.document, INVITE.seed, CONTACTS).reveal().decode()
-CONTENT: dict[str, Any] = orjson.loads(from_base64(OWN[len(HEAD) :])[8:])
+CONTENT: dict[str, Any] = orjson.loads(from_base64(OWN[len(TOKEN_PREFIX) :])[8:])
 
 
 def grant_json(grant: Grant) -> dict[str, object]:
@@ -39,7 +39,7 @@ def grant_json(grant: Grant) -> dict[str, object]:
 def coded(content: object) -> str:
     """A token text with any JSON value as its content and a correct checksum."""
     data = content if isinstance(content, bytes) else orjson.dumps(content)
-    return HEAD + base64(len(data).to_bytes(2, "big") + _checksum(data) + data)
+    return TOKEN_PREFIX + base64(len(data).to_bytes(2, "big") + _checksum(data) + data)
 
 
 def code(text: str) -> str:
@@ -156,11 +156,11 @@ def test_damage_is_distinguished_also_in_what_was_pasted(how: str) -> None:
 @given(st.integers(1, len(TEXT) - 1))
 def test_a_token_cut_anywhere_is_refused_and_called_cut_once_its_head_is_there(length: int) -> None:
     found = code(TEXT[:length])
-    assert found == ("token-cut" if length >= len(HEAD) else "token-damaged")
+    assert found == ("token-cut" if length >= len(TOKEN_PREFIX) else "token-damaged")
 
 
 @QUICK
-@given(st.integers(len(HEAD), len(TEXT) - 1), st.sampled_from("ABCXYZabcxyz0189-_"))
+@given(st.integers(len(TOKEN_PREFIX), len(TEXT) - 1), st.sampled_from("ABCXYZabcxyz0189-_"))
 def test_one_letter_changed_is_never_accepted(at: int, letter: str) -> None:
     altered = TEXT[:at] + letter + TEXT[at + 1 :]
     if altered != TEXT:
@@ -168,11 +168,11 @@ def test_one_letter_changed_is_never_accepted(at: int, letter: str) -> None:
 
 
 @QUICK
-@given(st.text(max_size=200) | st.text(alphabet="ABCabc019-_", max_size=200).map(HEAD.__add__))
+@given(st.text(max_size=200) | st.text(alphabet="ABCabc019-_", max_size=200).map(TOKEN_PREFIX.__add__))
 @example("smeg٣.")
-@example(HEAD)
-@example(HEAD + "A")
-@example(HEAD + "A" * 20_000)
+@example(TOKEN_PREFIX)
+@example(TOKEN_PREFIX + "A")
+@example(TOKEN_PREFIX + "A" * 20_000)
 @example("\ud800")
 def test_any_text_is_refused_with_a_local_error(text: str) -> None:
     assert code(text).startswith("token-")

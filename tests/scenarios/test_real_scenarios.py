@@ -159,7 +159,7 @@ def test_links_are_cut_slowed_and_lossy_as_they_are_set(able: KernelFeatures) ->
         pytest.skip(f"not all of it can be done here: {able}")
     with World() as world:
         one, two, three = (world.host(name) for name in ("one", "two", "three"))
-        underlay = Underlay(world, [one, two, three], able.netem, slows=True)
+        underlay = Underlay(world, [one, two, three], able.netem, can_delay=True)
         links = underlay.links
 
         def apply(**changes: object) -> None:
@@ -294,8 +294,8 @@ def test_wrong_clocks_mislead_a_whole_process_and_the_monotonic_one_never_jumps(
 import time
 from pathlib import Path
 from time import monotonic
-from scenarios.real import wrong_clocks
-wrong_clocks.POLL_INTERVAL = 0.0
+from scenarios.real import clock_skew
+clock_skew.POLL_INTERVAL = 0.0
 true_wall = lambda: time.clock_gettime(time.CLOCK_REALTIME)
 true_monotonic = lambda: time.clock_gettime(time.CLOCK_MONOTONIC)
 file = Path({str(file)!r})

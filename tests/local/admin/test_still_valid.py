@@ -9,7 +9,7 @@ from tests.local.worlds import quick_mesh
 
 
 def test_an_admin_is_removed_however_much_it_has_signed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(admins, "MAX_STILL_VALID", 6)
+    monkeypatch.setattr(admins, "MAX_RETAINED", 6)
     world = quick_mesh(1, 3)
     founder, admin, thief = world.hosts
     founder.ask("admin-add", mesh="demo", node=admin.name)
