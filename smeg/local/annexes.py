@@ -34,7 +34,7 @@ copy of the state, and the two must not race."""
 MAX_TOMBSTONES = 64
 """Withdrawn labels that are kept before they are garbage-collected."""
 MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
-"""Labels with a body. Together with the tombstones, this is the most that other nodes store."""
+"""Annexes with a body. Other nodes store at most `MAX_ANNEXES`, including tombstones."""
 
 
 def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
@@ -50,7 +50,7 @@ def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
 
 
 class OwnAnnexes:
-    """`identity` is the secret key of `node`, which is this node."""
+    """Collects the wanted annex bodies, and decides when to sign them. `identity` is the secret key of this `node`."""
 
     def __init__(self, mesh: str, node: NodeKey, identity: Secret) -> None:
         self._mesh = mesh
@@ -59,7 +59,7 @@ class OwnAnnexes:
         self._writer: AnnexWriter | None = None
         self._bodies: dict[str, bytes] = {}
         """By label, the bodies that were `set`."""
-        self._advertised: m.AdvertisementsChanged | None = None
+        self._routing_state: m.AdvertisementsChanged | None = None
         self._replicated: Mapping[str, Annex] = {}
         """This node's annexes as the local replica of the mesh's documents has them."""
         self.has_changes = False
@@ -75,7 +75,7 @@ class OwnAnnexes:
         self._publish_at = now if self._writer.empty else now + RESTART_DELAY
 
     def set_advertisements(self, message: m.AdvertisementsChanged) -> None:
-        self._advertised = message
+        self._routing_state = message
         self.has_changes = True
 
     def merge_replica(self, message: m.FactsChanged, now: float) -> bool:
@@ -119,11 +119,11 @@ class OwnAnnexes:
 
     def next_revision_at(self) -> float | None:
         """When to call `sign_if_changed`. None if nothing has changed."""
-        return self._publish_at if self.has_changes and self._advertised is not None else None
+        return self._publish_at if self.has_changes and self._routing_state is not None else None
 
     def sign_if_changed(self, now: float) -> tuple[bytes, ...]:
         """Sign the annexes that differ from the published ones."""
-        advertised = self._advertised
+        advertised = self._routing_state
         assert self._writer is not None and advertised is not None
         self.has_changes = False
         bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
@@ -184,7 +184,7 @@ class AnnexWriter:
         wanted = self._filter_valid(bodies)
         tombstones = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
         newly_withdrawn = [label for label, annex in self._newest.items() if label not in wanted and annex.body]
-        documents = [self._write(label, b"") for label in sorted(newly_withdrawn)]
+        documents = [self._sign(label, b"") for label in sorted(newly_withdrawn)]
         rewrite_all = len(tombstones) + len(newly_withdrawn) > MAX_TOMBSTONES
         if rewrite_all:
             # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
@@ -194,10 +194,10 @@ class AnnexWriter:
                 del self._newest[label]
         for label, body in wanted.items():
             if rewrite_all or self.body(label) != body:
-                documents.append(self._write(label, body))
+                documents.append(self._sign(label, body))
         return tuple(documents)
 
-    def _write(self, label: str, body: bytes) -> bytes:
+    def _sign(self, label: str, body: bytes) -> bytes:
         node, counter = self._record.certified.node, self._record.next_counter()
         document = seal_annex(self._mesh, node, label, counter, body, self._identity)
         self._newest[label] = read_annex(document)

@@ -139,7 +139,7 @@ class Authority:
         certificates = list(self._admins or ())
         if self._admins is None:
             own = map(self._verifier.read, self._stored.admission)
-            certificates = [statement for statement in own if isinstance(statement, AdminCertificate)]
+            certificates = [parsed for parsed in own if isinstance(parsed, AdminCertificate)]
         for seed in seeds:
             key = node_key(seed)
             # The newest certificate is valid for longest.

@@ -31,9 +31,9 @@ ASK_INTERVAL_SECONDS = 0.5
 """Certificates are requested round-robin at this interval, because hosts rate-limit unauthenticated connections."""
 MAX_CANDIDATES = 32
 MAX_CERTIFICATES = 4096
-"""Certificates that are read from one host."""
+"""The limit for the certificates from one host."""
 MAX_FAILURES = 16
-"""Endpoints that an error message names."""
+"""The limit for the endpoints that an error message names."""
 
 
 class _Candidate(Struct):
@@ -51,12 +51,12 @@ class BootstrapSearch:
         self._curve = curve
         self._verifier = verifier
         self._query_at = now if token.via else None
-        self._ask_at = now
+        self._request_at = now
         self._candidates: dict[bytes, _Candidate] = {}
         """By CURVE key."""
         self._queue: deque[bytes] = deque()
         """The keys of the candidates, in round-robin order."""
-        self._proven: set[bytes] = set()
+        self._verified: set[bytes] = set()
         self.failures: dict[Endpoint, str] = {}
 
     def poll(self, schedule: Schedule) -> list[Message]:
@@ -65,8 +65,8 @@ class BootstrapSearch:
         if schedule.is_due(self._query_at):
             self._query_at = schedule.now + QUERY_INTERVAL_SECONDS
             out += [m.QueryKeys(token.mesh, address) for address in token.via]
-        if self._queue and schedule.is_due(self._ask_at):
-            self._ask_at = schedule.now + ASK_INTERVAL_SECONDS
+        if self._queue and schedule.is_due(self._request_at):
+            self._request_at = schedule.now + ASK_INTERVAL_SECONDS
             curve = self._queue[0]
             self._queue.rotate(-1)
             proof = sign(token.seed, token_proof_message(self._curve, curve))
@@ -80,9 +80,9 @@ class BootstrapSearch:
         curve = message.curve
         if curve is None:
             self._note_failure(message.endpoint, message.reason)
-        elif curve not in self._proven and curve not in self._candidates and curve != self._curve:
+        elif curve not in self._verified and curve not in self._candidates and curve != self._curve:
             if listed := next((each for each in self._token.contacts if each.curve == curve), None):
-                self._proven.add(curve)
+                self._verified.add(curve)
                 return Contact(curve, tuple(dict.fromkeys((message.endpoint, *listed.endpoints)))[:MAX_ENDPOINTS])
             if len(self._candidates) == MAX_CANDIDATES:
                 self._drop(next(iter(self._candidates)))
@@ -106,7 +106,7 @@ class BootstrapSearch:
             self._drop(curve)
             return None
         self._drop(curve)
-        self._proven.add(curve)
+        self._verified.add(curve)
         self.failures.pop(candidate.endpoint, None)
         return Contact(curve, (candidate.endpoint,))
 

@@ -102,7 +102,7 @@ class Committer:
                 raise LocalError(pending.failure.code, pending.failure.message, pending.failure.hint)
 
     def commit(self, change: Change[Any], request_id: int | None = None) -> None:
-        """Save, publish and reply. The second argument is the id of the user's request, if there is one."""
+        """Queue a change for `act` to save and publish. `request_id` is the user's request to reply to, if any."""
         self._add(change, [m.Reply(request_id, change.response)] if request_id is not None else [])
 
     def commit_annexes(self, documents: tuple[bytes, ...], blocks_commands: bool = True) -> None:
@@ -185,8 +185,8 @@ class Committer:
         del self._pending[number]
         if pending.change.files is not None:
             self.stored = pending.files_before
-        refusals = [m.Reply(reply.request_id, problem=problem) for reply in pending.replies]
-        return [*pending.change.on_failed(problem, now), *refusals]
+        errors = [m.Reply(reply.request_id, problem=problem) for reply in pending.replies]
+        return [*pending.change.on_failed(problem, now), *errors]
 
     def _postpone(self, pending: _PendingChange, problem: Problem) -> list[Message]:
         """Keep a failed change for `act` to retry, and report the error to the waiting users now."""

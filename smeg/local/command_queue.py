@@ -46,7 +46,7 @@ class CommandQueue:
         context = self._context
         if not self._waiting or (context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule)):
             return False
-        # Always true, and schedules another `act` for the next request.
+        # Always true. Asking the schedule makes it run `act` again, for the next request.
         return schedule.is_due(schedule.now)
 
     def _has_to_wait(self, request: m.Request, schedule: Schedule) -> bool:

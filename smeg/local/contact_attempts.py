@@ -31,10 +31,10 @@ class ContactAttempts:
     def __init__(self, token: Token, now: float) -> None:
         self._token = token
         self._contacts = list(token.contacts)
-        self._found: set[bytes] = set()
+        self._discovered: set[bytes] = set()
         """The CURVE keys of the contacts that were found at the token's bootstrap addresses."""
         self._index = 0
-        self._ask_at = now
+        self._send_at = now
         self._repeat_interval = RETRANSMIT_AFTER
         self._next_contact_at = now + CONTACT_TIMEOUT
         self._give_up_at = now + JOIN_GIVE_UP_AFTER
@@ -60,11 +60,11 @@ class ContactAttempts:
 
     def add_found(self, contact: Contact, now: float) -> None:
         """Add a peer from a bootstrap address. It is asked at once, or next if another such peer is being asked."""
-        is_next = any(map(self.is_asking, self._found))
-        self._found.add(contact.curve)
+        is_next = any(map(self.is_asking, self._discovered))
+        self._discovered.add(contact.curve)
         self._contacts.insert(self._index + is_next, contact)
         if not is_next:
-            self._ask_at, self._next_contact_at = now, now + CONTACT_TIMEOUT
+            self._send_at, self._next_contact_at = now, now + CONTACT_TIMEOUT
             self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 
     def poll_send(self, schedule: Schedule) -> bool:
@@ -76,20 +76,20 @@ class ContactAttempts:
         if not self._contacts:
             return False
         if schedule.is_due(self._next_contact_at):
-            silent = self.contact
-            for endpoint in silent.dial_endpoints:
+            timed_out = self.contact
+            for endpoint in timed_out.dial_endpoints:
                 self._failures.setdefault(endpoint, "no answer")
             self._advance_contact(now)
-            if silent.curve == self.contact.curve and now + CONTACT_TIMEOUT > self._give_up_at:
+            if timed_out.curve == self.contact.curve and now + CONTACT_TIMEOUT > self._give_up_at:
                 self._next_contact_at = self._give_up_at
-        if not schedule.is_due(self._ask_at):
+        if not schedule.is_due(self._send_at):
             return False
-        self._ask_at = now + self._repeat_interval
+        self._send_at = now + self._repeat_interval
         self._repeat_interval = max(self._repeat_interval, min(2 * self._repeat_interval, CONTACT_TIMEOUT))
         return True
 
     def ask_again(self, now: float) -> None:
-        self._ask_at = now
+        self._send_at = now
 
     def skip_contact(self, reason: str, now: float) -> None:
         self._failures.update(dict.fromkeys(self.contact.dial_endpoints, reason))
@@ -100,7 +100,7 @@ class ContactAttempts:
         self._index = (self._index + 1) % len(self._contacts)
         self._next_contact_at = now + CONTACT_TIMEOUT
         has_failed_before = any(endpoint in self._failures for endpoint in self.contact.dial_endpoints)
-        self._ask_at = now + RETRANSMIT_AFTER if has_failed_before else now
+        self._send_at = now + RETRANSMIT_AFTER if has_failed_before else now
 
     def link_accepted(self, message: m.LinkAccepted, now: float) -> None:
         """Adapt the timeouts to the round-trip time of the connection."""
@@ -118,9 +118,9 @@ class ContactAttempts:
         else:
             self._timed_out_once.discard(message.endpoint)
         self._failures[message.endpoint] = message.reason
-        failed_for_good = self._failures.keys() - self._timed_out_once
+        given_up = self._failures.keys() - self._timed_out_once
         endpoints = (endpoint for contact in self._contacts for endpoint in contact.dial_endpoints)
-        if not self._token.via and all(endpoint in failed_for_good for endpoint in endpoints):
+        if not self._token.via and all(endpoint in given_up for endpoint in endpoints):
             self.exhausted = True
         elif all(endpoint in self._failures for endpoint in self.contact.dial_endpoints):
             self._advance_contact(now)
@@ -151,7 +151,7 @@ class ContactAttempts:
         """A clause with the ports that the first contact must allow. A short code reveals its WireGuard port."""
         if not self._contacts or not (contact := self._contacts[0]).endpoints:
             return ""
-        tunnel = contact.found.port if contact.found else DEFAULT_WIREGUARD_PORT
-        ports = in_words(peer_ports(contact.endpoints[0].port, [tunnel]))
-        unless = "" if contact.found else ", unless its WireGuard uses another port"
-        return f": its firewall and its router have to allow {ports}{unless}"
+        wireguard_port = contact.found.port if contact.found else DEFAULT_WIREGUARD_PORT
+        ports = in_words(peer_ports(contact.endpoints[0].port, [wireguard_port]))
+        caveat = "" if contact.found else ", unless its WireGuard uses another port"
+        return f": its firewall and its router have to allow {ports}{caveat}"

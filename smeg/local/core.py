@@ -70,7 +70,7 @@ class Mesh(Scheduled):
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first connection attempt, if they arrive before the WireGuard interface is ready."""
         self._activate_at = 0.0
-        self._snapshot: m.FactsChanged | None = None
+        self._last_facts: m.FactsChanged | None = None
 
         self._introduction = Introduction(context.directory.own)
         self._relay = OwnRelay(context.directory.own)
@@ -117,7 +117,7 @@ class Mesh(Scheduled):
             case _, m.Published():
                 self._committer.published(message.number)
             case _, m.FactsChanged():
-                before, self._snapshot = self._snapshot, message
+                before, self._last_facts = self._last_facts, message
                 out: list[Message] = []
                 for part in message.with_new_parts(before):
                     self._update(part, now)

@@ -177,21 +177,21 @@ class JoinHandshake:
         return ended + 1 if ended is not None else next(self._serials_to_try, None)
 
     def _add_document(self, raw: bytes) -> None:
-        statement = self._verifier.read(raw)
-        if isinstance(statement, SettingPart):
-            admin = self._received_certificates.get(statement.by)
+        parsed = self._verifier.read(raw)
+        if isinstance(parsed, SettingPart):
+            admin = self._received_certificates.get(parsed.by)
             self._rules += [admin.document.raw, raw] if admin is not None else [raw]
-        elif isinstance(statement, Remove) and statement.serial <= self._highest_serial:
-            self._ended_serial = statement.serial
-        match statement:
+        elif isinstance(parsed, Remove) and parsed.serial <= self._highest_serial:
+            self._ended_serial = parsed.serial
+        match parsed:
             case Record() | Leave() | Annex():
                 own = self._keys.node
-                if statement.node == own and self._verifier.signed(statement, own):
-                    self._earlier_counter = max(self._earlier_counter, statement.counter)
+                if parsed.node == own and self._verifier.signed(parsed, own):
+                    self._earlier_counter = max(self._earlier_counter, parsed.counter)
             case AdminDocument():
                 pass
             case _:
-                self._received_certificates[statement.document.hash] = statement
+                self._received_certificates[parsed.document.hash] = parsed
 
     def _finish_if_countersigned(self) -> None:
         """Set `result` if a countersignature has arrived, and all certificates on which it depends."""
@@ -247,12 +247,12 @@ def join_again(
     return [*out, m.Reply(request.request_id, response)]
 
 
-def _check_same_permissions(mesh: str, present: Grant, offered: Grant) -> None:
+def _check_same_permissions(mesh: str, current: Grant, offered: Grant) -> None:
     """Raise `LocalError` (`already-joined`) if a token would extend this node's permissions, which needs a new join."""
-    new = [str(unmapped(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, present.prefixes))]
-    changes = [f"become a {offered.role.value}"] if offered.role is not present.role else []
+    new = [str(unmapped(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, current.prefixes))]
+    changes = [f"become a {offered.role.value}"] if offered.role is not current.role else []
     changes += [f"advertise {' '.join(new)}"] if new else []
-    changes += ["be an exit node"] if offered.exit and not present.exit else []
+    changes += ["be an exit node"] if offered.exit and not current.exit else []
     if changes:
         message = f"this node is already in mesh {mesh}, and cannot {' or '.join(changes)} by joining again"
         raise LocalError("already-joined", message, f"an admin can allow it: `smeg-cli grant {mesh} NODE`")

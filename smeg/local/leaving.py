@@ -33,28 +33,28 @@ class LeaveCommands:
     def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
         self._context = context
         self._renewer = renewer
-        self._waits_until: float | None = None
-        self._over_at: float | None = None
+        self._wait_deadline: float | None = None
+        self._stop_at: float | None = None
 
     def poll_must_wait(self, schedule: Schedule) -> bool:
         """Whether a queued leave has to wait. The first call starts the timeout. Certificates that an admin offers to
         members are withdrawn when the admin leaves."""
-        if self._waits_until is None:
-            self._waits_until = schedule.now + WAIT_FOR_OFFERS
+        if self._wait_deadline is None:
+            self._wait_deadline = schedule.now + WAIT_FOR_OFFERS
         members = self._renewer.members_with_old_permissions()
         may_adopt = any(self._context.directory.is_up(member.key) for member in members)
-        return may_adopt and not schedule.is_due(self._waits_until)
+        return may_adopt and not schedule.is_due(self._wait_deadline)
 
     @method_handles(LEAVE_MESH)
     def leave(self, arguments: InMesh) -> Change[LeftMesh]:
-        """On success the Node actor sends the response, once the mesh has stopped."""
+        """Sign the leave. On success the Node actor sends the response, once the mesh has stopped."""
         context = self._context
         context.lifecycle.enter(State.LEAVING)
-        self._waits_until = None
+        self._wait_deadline = None
         documents = (context.publisher.writer.leave(context.wall()).raw,)
 
         def saved(now: float) -> list[Message]:
-            self._over_at = now + LINGER_AFTER_LEAVE
+            self._stop_at = now + LINGER_AFTER_LEAVE
             peers = context.directory.random_peers(EXTRA_RECIPIENTS, context.random)
             payloads = chunks(PayloadKind.DOCUMENTS, documents) if peers else ()
             return [m.Spread(context.mesh, m.Channel.MEMBERSHIP, peers, payload) for payload in payloads]
@@ -67,7 +67,7 @@ class LeaveCommands:
 
     def poll_finished(self, schedule: Schedule) -> bool:
         """Whether this node has left, and the leave has had time to spread."""
-        return schedule.is_due(self._over_at)
+        return schedule.is_due(self._stop_at)
 
     @method_handles(REMOVAL_LOSSES)
     def list_losses(self, arguments: LossesRequest) -> Change[Losses]:

@@ -68,8 +68,8 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     _check_unique(directory, text, found, devices)
     if not isinstance(found[0], IPv6Address):
         return found[0]
-    serving, client = devices[found[0]]
-    return client.primary_peer or serving, client
+    serving, device = devices[found[0]]
+    return device.primary_peer or serving, device
 
 
 @handles(IDENTIFY)

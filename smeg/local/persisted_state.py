@@ -35,15 +35,15 @@ def documents_mentioning(node: NodeKey, documents: Iterable[bytes]) -> tuple[byt
 
 
 def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> PersistedState:
-    """Raises `RemoteError` if the stored certificate chain is invalid."""
+    """Extract the state of `node`. Raises `RemoteError` if the stored certificate chain is invalid."""
     certified = verify_admission(stored.id, stored.admission, verifier)
     own = [
-        statement
-        for statement in map(verifier.read, stored.documents)
-        if isinstance(statement, Record | Remove | Annex) and statement.node == node
+        parsed
+        for parsed in map(verifier.read, stored.documents)
+        if isinstance(parsed, Record | Remove | Annex) and parsed.node == node
     ]
-    records = [statement for statement in own if isinstance(statement, Record)]
-    annexes = tuple(statement for statement in own if isinstance(statement, Annex))
+    records = [parsed for parsed in own if isinstance(parsed, Record)]
+    annexes = tuple(parsed for parsed in own if isinstance(parsed, Annex))
     newest = max(records, key=lambda record: record.order, default=None)
     return PersistedState(certified, newest, annexes, _has_left(own, certified))
 
@@ -58,9 +58,9 @@ def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) 
     certificates: dict[bytes, Certificate] = {}
     last = b""
     for raw in admission:
-        statement = verifier.read(raw)
-        if isinstance(statement, (Record, Remove, Annex)):
+        parsed = verifier.read(raw)
+        if isinstance(parsed, (Record, Remove, Annex)):
             raise RemoteError("malformed", "an admission must hold only certificates")
-        certificates[statement.document.hash] = statement
-        last = statement.document.hash
+        certificates[parsed.document.hash] = parsed
+        last = parsed.document.hash
     return Chain(mesh, verifier).verify_credential(last, certificates)

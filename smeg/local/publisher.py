@@ -5,8 +5,8 @@ gossiped to every member, so changes in quick succession are batched.
 
 A *conflict* is a newer document of this node that this daemon has not written. A second daemon may then be running with
 a copy of the state folder, and the two would supersede each other's documents for ever. So this node backs off
-exponentially and reports a problem, until one daemon pauses (`identity/duplicate_identity.py`). Older releases never
-do.
+exponentially and reports a problem, until one daemon pauses (`identity/duplicate_identity.py`). Release 1.3 and older
+never pause.
 """
 
 from __future__ import annotations

@@ -24,6 +24,7 @@ from smeg.model.settings.setting_versions import Version, join_vector, vector_of
 from smeg.replacing import replace
 
 _NO_HARM, _RISKS_CHANGE, _LOSES_CHANGE = (0, 0), (2, 0), (3, 0)
+"""Results of `_overwrite_cost`. Losing a superseded change costs (1, its number), so the older one goes first."""
 
 
 class SignedVersion(Struct, frozen=True):
@@ -70,8 +71,8 @@ class SettingSigner:
 
     def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
         """Sign the only version of a setting about a new token."""
-        admin, seed = self._authority.admin()
-        signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), CausalContext({}), token)
+        admin, secret = self._authority.admin()
+        signed = seal_setting(self._mesh, name, 1, value, admin.document, secret, self.time(), CausalContext({}), token)
         return tuple(document.raw for document in signed)
 
     def sign_copy(self, state: MergedState) -> SignedVersion:
@@ -94,16 +95,16 @@ class SettingSigner:
     def _sign(
         self, name: str, number: int, value: bytes, causal_context: CausalContext, at: int | None = None
     ) -> SignedVersion:
-        admin, seed = self._authority.admin()
+        admin, secret = self._authority.admin()
         at = self.time() if at is None else at
-        signed = seal_setting(self._mesh, name, number, value, admin.document, seed, at, causal_context)
+        signed = seal_setting(self._mesh, name, number, value, admin.document, secret, at, causal_context)
         self._last[name] = number
         return SignedVersion(number, (admin.document.raw, *(document.raw for document in signed)))
 
     def forget_replicated(self, merged_states: Mapping[str, MergedState]) -> None:
         """Forget the numbers of the versions that the replica has now."""
-        tops = {name: merged_states[name].highest_number for name in self._last if name in merged_states}
-        self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
+        replicated = {name: merged_states[name].highest_number for name in self._last if name in merged_states}
+        self._last = {name: number for name, number in self._last.items() if replicated.get(name, 0) < number}
 
     def _next_number(self, state: MergedState, is_permanent: bool = False, copy_of: SettingChange | None = None) -> int:
         signer = node_key(self._authority.admin()[1])

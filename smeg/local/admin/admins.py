@@ -82,7 +82,7 @@ def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedA
     revoked = [each.serial for each, old in changes if isinstance(old, AdminCertificate) and old.key == target.key]
     serial = max(context.wall(), max(revoked, default=0) + 1)
     grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + LIFETIME)
-    return Change(documents=_appoint(context, target.key, serial, grant, at=0), response=response)
+    return Change(documents=_certify(context, target.key, serial, grant, at=0), response=response)
 
 
 def renew_admins(context: MeshContext) -> None:
@@ -94,14 +94,16 @@ def renew_admins(context: MeshContext) -> None:
         if 2 * (admin.grant.expires - wall) < LIFETIME:
             # The serial says since when a node has been an admin, so it stays the same.
             grant = replace(admin.grant, expires=wall + LIFETIME)
-            context.committer.commit(Change(documents=_appoint(context, admin.key, admin.serial, grant, at=wall)))
+            context.committer.commit(Change(documents=_certify(context, admin.key, admin.serial, grant, at=wall)))
 
 
-def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: int) -> tuple[bytes, ...]:
-    by, root = context.authority.root()
+def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: int) -> tuple[bytes, ...]:
+    """Certify `key` as an admin with the root key. `at` is the time of a renewal, or 0 for a new admin."""
+    signer, root = context.authority.root()
     certificate = context.verifier.read(new_admin(root, key, serial, grant).raw)
     assert isinstance(certificate, AdminCertificate)
-    return by.document.raw, seal_admin_change(context.mesh, certificate, by.document, root, at, appoints=True).raw
+    change = seal_admin_change(context.mesh, certificate, signer.document, root, at, appoints=True)
+    return signer.document.raw, change.raw
 
 
 # Removing.
@@ -111,7 +113,7 @@ def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: 
 def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[RemovedAdmin]:
     """Remove an admin, and invalidate what it has signed in the last `undo` seconds."""
     directory, text = context.directory, arguments["node"]
-    admin = _find(directory, text)
+    admin = _find_admin(directory, text)
     if all(other.key == admin.key for other in directory.admins):
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
@@ -123,14 +125,14 @@ def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
-    """The documents that remove the admin on a node that is being evicted. Empty if the node is no admin, or if its
-    admin key is the one that signs here."""
+    """Sign the removal of the admin role of a member that is being evicted. Empty if the member is no admin, or if
+    its admin key is the one that signs here."""
     found = [admin for admin in context.directory.admins if context.directory.holder(admin) == member]
-    by, _ = _signer(context.authority)
-    return tuple(raw for admin in found if admin.key != by.key for raw in _sign_removal(context, admin, undo=0)[0])
+    signer, _ = _signer(context.authority)
+    return tuple(raw for admin in found if admin.key != signer.key for raw in _sign_removal(context, admin, undo=0)[0])
 
 
-def _find(directory: MemberDirectory, text: str) -> AdminCertificate:
+def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     """The newest certificate of an admin, found by its node or by a prefix of its key's id."""
     admins, key = directory.admins[::-1], find_node(directory, text)
     matches = [admin for admin in admins if admin.key == key]
@@ -143,14 +145,14 @@ def _find(directory: MemberDirectory, text: str) -> AdminCertificate:
 
 
 def _signer(authority: Authority) -> tuple[AdminCertificate, Secret]:
-    """The root key if it is on this node, because no admin can contest its signature. Otherwise the admin key."""
+    """The key for removals: the root key if it is on this node, as no admin can contest it; else the admin key."""
     return authority.root() if authority.has_root() else authority.admin()
 
 
 def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[tuple[bytes, ...], int]:
     """Sign the removal of an admin, which lists the admin's documents that stay valid. Also returns the number of
     documents that did not fit into that list."""
-    by, seed = _signer(context.authority)
+    signer, secret = _signer(context.authority)
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
@@ -162,8 +164,8 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
     ):
         hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
         raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
-    changes = seal_admin_removal(context.mesh, admin, by.document, seed, wall, retained)
-    return (by.document.raw, *(change.raw for change in changes)), len(in_use) - len(retained)
+    changes = seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained)
+    return (signer.document.raw, *(change.raw for change in changes)), len(in_use) - len(retained)
 
 
 # The root key.
@@ -200,9 +202,9 @@ def set_root_key(context: MeshContext, root: Secret | None) -> Change[RootKeyMov
 def _parse_key(text: str) -> Secret:
     try:
         # The argument is the base64 text from the key's file.
-        seed = a2b_base64(text, strict_mode=True)
+        secret = a2b_base64(text, strict_mode=True)
     except ValueError:
-        seed = b""
-    if len(seed) != KEY_BYTES:
+        secret = b""
+    if len(secret) != KEY_BYTES:
         raise LocalError("wrong-root", "this is not a root key", "give a file from `smeg-cli root export`")
-    return Secret(seed)
+    return Secret(secret)

@@ -50,13 +50,13 @@ invalidate whatever it signs."""
 
 
 @reads_bytes(LABEL, otherwise=())
-def _read(body: bytes) -> tuple[bytes, ...]:
+def _parse_annex(body: bytes) -> tuple[bytes, ...]:
     return tuple(unpack(body)[1])
 
 
 def offered_certificates(body: bytes, containing: bytes = b"") -> Iterator[bytes]:
     """The documents in an annex that contain the bytes `containing`. Empty if the annex is malformed."""
-    return (raw for raw in _read(body) if containing in raw)
+    return (raw for raw in _parse_annex(body) if containing in raw)
 
 
 def renewed_at(certificate: NodeCertificate) -> int:
@@ -88,7 +88,7 @@ class CertificateRenewer(Behaviour):
         self._check_at = 0.0
         self._had_root = self._authority.has_root()
         self._admins: tuple[AdminCertificate, ...] = ()
-        self._renews_from: float | None = None
+        self._grace_ends_at: float | None = None
         """When `STARTUP_GRACE` ends. None until the members are known."""
 
     def resume(self, annexes: Iterable[Annex]) -> None:
@@ -116,8 +116,8 @@ class CertificateRenewer(Behaviour):
                 # More certificates may be about to expire.
                 self._check_at = min(self._check_at, now)
             case m.MembersChanged():
-                if self._renews_from is None:
-                    self._renews_from = now + STARTUP_GRACE
+                if self._grace_ends_at is None:
+                    self._grace_ends_at = now + STARTUP_GRACE
                 if self._pending:
                     self._check_at = min(self._check_at, now + MIN_INTERVAL)
 
@@ -138,10 +138,10 @@ class CertificateRenewer(Behaviour):
             # The owner may have brought the root key only for a moment, to renew the admins.
             self._had_root, self._check_at = self._authority.has_root(), 0.0
         # Before the members are known, the certificates that were resumed would be dropped.
-        if self._renews_from is None or not schedule.is_due(self._check_at):
+        if self._grace_ends_at is None or not schedule.is_due(self._check_at):
             return []
         if self._authority.is_admin():
-            self._sign_due(schedule.now, self._renews_from)
+            self._sign_due(schedule.now, self._grace_ends_at)
         else:
             self._pending = {}
             self._check_at = schedule.now + MAX_INTERVAL
@@ -149,7 +149,7 @@ class CertificateRenewer(Behaviour):
         self._context.publisher.annexes.set(LABEL, pack(PayloadKind.DOCUMENTS, offered) if offered else b"")
         return []
 
-    def _sign_due(self, now: float, renews_from: float) -> None:
+    def _sign_due(self, now: float, grace_ends_at: float) -> None:
         """Update the pending certificates, and set the time of the next check."""
         admin, _ = self._authority.admin()
         all_members = self._directory.all_members()
@@ -160,19 +160,19 @@ class CertificateRenewer(Behaviour):
         }
         self._sign_for_new_keys(admin, all_members)
         renew_admins(self._context)
-        if now >= renews_from:
+        if now >= grace_ends_at:
             self._renew_expiring(admin)
         self._check_at = now + self._interval(all_members.get(self._directory.own))
-        if now < renews_from:
-            self._check_at = min(self._check_at, renews_from)
+        if now < grace_ends_at:
+            self._check_at = min(self._check_at, grace_ends_at)
 
     def _interval(self, own: Member | None) -> float:
         if any(map(self._directory.is_up, self._pending)):
             return MIN_INTERVAL
-        left = own.certified.expires - self._context.wall() if own is not None else 0
-        return min(MAX_INTERVAL, max(MIN_INTERVAL, left / CHECKS_BEFORE_EXPIRY))
+        remaining = own.certified.expires - self._context.wall() if own is not None else 0
+        return min(MAX_INTERVAL, max(MIN_INTERVAL, remaining / CHECKS_BEFORE_EXPIRY))
 
-    def _renews_predicate(self) -> Callable[[NodeKey], bool]:
+    def _responsibility_test(self) -> Callable[[NodeKey], bool]:
         """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
         admin that is up also renews those of all nodes that are no admins."""
         admin_nodes, first = self._directory.admin_nodes(), self._directory.first_admin_up()
@@ -209,7 +209,7 @@ class CertificateRenewer(Behaviour):
 
     def _sign(self, member: Member, grant: Grant) -> NodeCertificate:
         """Sign a certificate that supersedes the member's current and pending ones, with any requested new key."""
-        admin, seed = self._authority.admin()
+        admin, secret = self._authority.admin()
         certified, wall = member.certified, self._context.wall()
         current = self._current_certificate(member)
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
@@ -223,14 +223,14 @@ class CertificateRenewer(Behaviour):
             former = None
         renewal = Renewal(max(wall, last_renewed + 1), invite or b"", countersigner or b"", former)
         document = new_node(
-            admin.document, seed, certified.node, wireguard, certified.curve, certified.serial, grant, proof, renewal
+            admin.document, secret, certified.node, wireguard, certified.curve, certified.serial, grant, proof, renewal
         )
-        return self._read(document.raw)
+        return self._parse(document.raw)
 
     def _current_certificate(self, member: Member) -> NodeCertificate:
-        return self._read(member.certified.raw_certificates[0])
+        return self._parse(member.certified.raw_certificates[0])
 
-    def _read(self, raw: bytes) -> NodeCertificate:
+    def _parse(self, raw: bytes) -> NodeCertificate:
         certificate = self._context.verifier.read(raw)
         assert isinstance(certificate, NodeCertificate)
         return certificate
@@ -250,7 +250,7 @@ class CertificateRenewer(Behaviour):
         nodes = sorted(node for node in (self._pending.keys() | self._key_requests.keys()) if node in all_members)
         if not nodes:
             return
-        is_responsible_for = self._renews_predicate()
+        is_responsible_for = self._responsibility_test()
         for node in nodes:
             member, pending = all_members[node], self._pending.get(node)
             request = self._key_request(member)
@@ -268,7 +268,7 @@ class CertificateRenewer(Behaviour):
         """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex."""
         wall = self._context.wall()
         until = min(wall + CERTIFICATE_LIFETIME, admin.grant.expires)
-        is_responsible_for = self._renews_predicate()
+        is_responsible_for = self._responsibility_test()
         due = [
             member
             for member in self._directory.members.values()
@@ -279,10 +279,10 @@ class CertificateRenewer(Behaviour):
             and self._directory.is_up(member.key)
             and is_responsible_for(member.key)
         ]
-        room = ANNEX_BYTES - sum(len(each.document.raw) for each in self._pending.values())
+        free_bytes = ANNEX_BYTES - sum(len(each.document.raw) for each in self._pending.values())
         for member in sorted(due, key=lambda member: member.certified.expires):
             certificate = self._sign(member, replace(member.certified.grant, expires=until))
-            room -= len(certificate.document.raw)
-            if room < 0 and self._pending:
+            free_bytes -= len(certificate.document.raw)
+            if free_bytes < 0 and self._pending:
                 break
             self._pending[member.key] = certificate

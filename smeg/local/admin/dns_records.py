@@ -56,15 +56,15 @@ class DnsRecordCommands:
     @method_handles(ADD_NAME)
     def add(self, arguments: AddRecordRequest) -> Change[ChangedName]:
         self._context.authority.require_admin()
-        name = self._finder(arguments).name(self._parse_key(arguments["name"]), arguments["target"])
-        if name.is_outside and name.is_exact and "." not in name.base:
-            raise LocalError("bad-argument", f"{name.key} is a top-level domain", "leave out the dot")
-        if name.is_outside and name.is_exact and name.base in endpoint_names([self._directory.members]):
-            message = f"{name.base} is the endpoint of a member, which must resolve without the mesh"
+        record = self._finder(arguments).name(self._parse_key(arguments["name"]), arguments["target"])
+        if record.is_outside and record.is_exact and "." not in record.base:
+            raise LocalError("bad-argument", f"{record.key} is a top-level domain", "leave out the dot")
+        if record.is_outside and record.is_exact and record.base in endpoint_names([self._directory.members]):
+            message = f"{record.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
-        change = self._put_record(name, arguments)
+        change = self._put_record(record, arguments)
         assert change.response is not None
-        warnings = incomplete_name_warnings(self._context.facts, name, self._directory.mesh_name, self._zone)
+        warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
         change.response["warnings"] = list(warnings)
         return change
 
@@ -75,17 +75,17 @@ class DnsRecordCommands:
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
             raise LocalError("bad-argument", message, "give a domain such as office.lan")
-        name = self._finder(arguments).forwarded_domain(key, arguments["target"], arguments.get("second"))
+        record = self._finder(arguments).forwarded_domain(key, arguments["target"], arguments.get("second"))
         context, members = self._context, self._directory.all_members()
-        servers = {each: each.text(lambda node: members[node].record.name) for each in name.servers}
+        servers = {each: each.text(lambda node: members[node].record.name) for each in record.servers}
         refused = {each: members_denied_access(context, each) for each in servers}
-        change = self._put_record(name, arguments)
+        change = self._put_record(record, arguments)
         assert change.response is not None
         change.response["servers"] = list(servers.values())
         change.response["refused"] = list(dict.fromkeys(member for denied in refused.values() for member in denied))
         change.response["warnings"] = [
             *(access_denied_warning(denied, servers[each], each.port) for each, denied in refused.items() if denied),
-            *old_version_warnings(context.facts, [name]),
+            *old_version_warnings(context.facts, [record]),
         ]
         return change
 
@@ -98,7 +98,7 @@ class DnsRecordCommands:
         if not known:
             message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
-        return self._sign_decision(min(known, key=lambda each: each.name is None).key, None)
+        return self._sign_entry(min(known, key=lambda each: each.name is None).key, None)
 
     def _finder(self, arguments: TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
@@ -115,17 +115,17 @@ class DnsRecordCommands:
     def _full_name(self, key: str) -> str:
         return full_name(key, f"{self._directory.mesh_name}.{self._zone}")
 
-    def _put_record(self, name: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
+    def _put_record(self, record: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
         current = self._directory.facts.settings.dns_records.by_key
-        if name.is_outside and (name.base == self._zone or closest(name.base, self._mesh_zones)):
-            raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")
-        if name.key not in current:
-            self._check_is_unused(name.key)
-            _check_limits(DnsRecords([*current.values(), name]))
-        elif current[name.key] != name and not arguments.get("replace"):
-            message = f"{self._full_name(name.key)} already has another target"
+        if record.is_outside and (record.base == self._zone or closest(record.base, self._mesh_zones)):
+            raise LocalError("bad-argument", f"{record.base} is reserved for the zones of meshes", "use another domain")
+        if record.key not in current:
+            self._check_is_unused(record.key)
+            _check_limits(DnsRecords([*current.values(), record]))
+        elif current[record.key] != record and not arguments.get("replace"):
+            message = f"{self._full_name(record.key)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
-        return self._sign_decision(name.key, name)
+        return self._sign_entry(record.key, record)
 
     def _check_is_unused(self, key: str) -> None:
         members = self._directory.all_members()
@@ -141,45 +141,46 @@ class DnsRecordCommands:
             if device.name == label and (key == label or peer in names_of(members[device.primary_peer or serving])):
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
-    def _sign_decision(self, key: str, name: DnsRecord | None) -> Change[ChangedName]:
-        """Sign the record, or a tombstone if `name` is None. An unchanged one is signed only to resolve a conflict."""
+    def _sign_entry(self, key: str, record: DnsRecord | None) -> Change[ChangedName]:
+        """Sign the record, or a tombstone if `record` is None. An unchanged one is signed only to resolve a
+        conflict."""
         signer, merged = self._context.setting_signer, self._directory.facts.settings.merged_names
         before = merged.writes.get(key)
         response = ChangedName(
             name=self._full_name(key),
-            domain=name.base if name is not None and name.is_outside else None,
+            domain=record.base if record is not None and record.is_outside else None,
             refused=[],
             servers=[],
             warnings=[],
-            changed=before is None or before.name != name or key in merged.lost,
+            changed=before is None or before.name != record or key in merged.lost,
         )
         if not response["changed"]:
             return Change(response=response)
         admin = self._context.authority.admin()[0].document.hash
-        # Whatever the clocks say, a decision is later than the decision that it replaces.
+        # Whatever the clocks say, a write is later than the write that it replaces.
         at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
 
         def value(number: int) -> bytes:
-            writes = {**merged.writes, key: RecordWrite(key, name, (admin, number), at)}
+            writes = {**merged.writes, key: RecordWrite(key, record, (admin, number), at)}
             packed = pack(writes)
             if len(packed) > MAX_VALUE_BYTES:
-                packed = pack({its_key: each for its_key, each in writes.items() if each.name is not None})
+                packed = pack({other: each for other, each in writes.items() if each.name is not None})
             if len(packed) > MAX_VALUE_BYTES:
                 raise _too_many(f"the DNS records would take more than {MAX_VALUE_BYTES} bytes")
             return packed
 
         signed = signer.sign_change(self._directory.setting(SETTING), value)
-        if name is None or name.forwarding == SplitDnsOptions():
+        if record is None or record.forwarding == SplitDnsOptions():
             return Change(documents=signed.documents, response=response)
         # Publish the port, site and second server first, so that members rarely have the domain without them.
-        documents = *self._sign_forwarding(name, (admin, signed.number)), *signed.documents
+        documents = *self._sign_dns_options(record, (admin, signed.number)), *signed.documents
         return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
-    def _sign_forwarding(self, name: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
+    def _sign_dns_options(self, record: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
         directory, state = self._directory, self._directory.setting(split_dns_options.SETTING)
         merged = directory.facts.settings.merged_names
         others = split_dns_options.still_needed(directory.setting(SETTING), merged, state.concurrent)
-        packed = split_dns_options.pack({**others, (name.key, change): name.forwarding})
+        packed = split_dns_options.pack({**others, (record.key, change): record.forwarding})
         if len(packed) > MAX_VALUE_BYTES:
             raise _too_many(f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes")
         return self._context.setting_signer.sign_change(state, lambda _: packed).documents
@@ -190,8 +191,8 @@ def _too_many(message: str) -> LocalError:
     return LocalError("too-many-names", message, hint)
 
 
-def _check_limits(names: DnsRecords) -> None:
-    if len(names.by_key) > MAX_NAMES:
+def _check_limits(records: DnsRecords) -> None:
+    if len(records.by_key) > MAX_NAMES:
         raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
-    if len(names.external_domains()) > MAX_DOMAINS:
+    if len(records.external_domains()) > MAX_DOMAINS:
         raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")

@@ -48,14 +48,14 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     node = find_node_or_device(context, name)
     if isinstance(node, tuple):
         return evict_device(context, *node, reason)
-    target = _target(directory, name, node, may_be_gone=with_admitted)
+    target = _find_target(directory, name, node, may_be_gone=with_admitted)
     targets = [target] if target is not None else []
     if with_admitted:
         targets += admitted_transitively(directory.all_members(), node, directory.own)
-    evictions = _evictions(directory, targets)
+    evictions = _plan_evictions(directory, targets)
     documents: list[bytes] = []
     for effects in evictions:
-        documents += [*_sign(context, effects, reason), *remove_if_admin(context, effects.target)]
+        documents += [*_sign_eviction(context, effects, reason), *remove_if_admin(context, effects.target)]
     invites = {effects.target.certified.joined_with for effects in evictions}
     removed = [each for effects in evictions for each in (effects.target, *effects.removed)]
     response: Evicted = {
@@ -70,7 +70,7 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
-def _evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:
+def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:
     """The evictions to sign: one for each target, and any further ones that these require."""
     evictions: dict[NodeKey, EvictionEffects] = {}
     queue = deque(targets)
@@ -95,7 +95,7 @@ def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Gues
     ]
 
 
-def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: bool) -> Member | None:
+def _find_target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: bool) -> Member | None:
     """The member or forgotten node to evict. None if `may_be_gone` is set and only members that it had admitted are
     left. Raises `LocalError`."""
     check_not_self(directory, node)
@@ -107,9 +107,9 @@ def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: b
     return as_member(directory, name, node)
 
 
-def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
+def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
     """The admin's certificate, and the eviction in two formats: that of release 0.1, and `PermanentEviction`."""
-    admin, seed = context.authority.admin()
+    admin, secret = context.authority.admin()
     target = effects.target
     if len(effects.kept) > MAX_LIST_ENTRIES:
         message = (
@@ -120,14 +120,14 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
     by, certified = admin.document, target.certified
     kept = key_prefixes(effects.kept)
     all_kept = key_prefixes(effects.kept | effects.same_invite)
-    document = seal_evict(mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, at=wall)
+    document = seal_evict(mesh, target.key, certified.serial, by, secret, kept, reason, certified.joined_with, at=wall)
     # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
     # invitation stays open, and peers only refuse to admit more nodes with it.
     closed = len(all_kept) <= MAX_LIST_ENTRIES
-    lasting = seal_lasting(mesh, read_as_eviction(document), by, seed, all_kept if closed else kept, closed, wall)
+    lasting = seal_lasting(mesh, read_as_eviction(document), by, secret, all_kept if closed else kept, closed, wall)
     signed = [by, document, lasting]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
-        signed.append(seal_lasting(mesh, earlier, by, seed, earlier.staying, earlier.closed, wall))
+        signed.append(seal_lasting(mesh, earlier, by, secret, earlier.staying, earlier.closed, wall))
     return [each.raw for each in signed]
 
 

@@ -20,33 +20,33 @@ from smeg.model.mesh_facts import MeshFacts
 from smeg.schedule import Schedule
 
 
-def evict_device(context: MeshContext, peer: NodeKey, client: Device, reason: str = "") -> Change[Evicted]:
+def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: str = "") -> Change[Evicted]:
     mesh, annexes = context.mesh, context.publisher.annexes
     response: Evicted = {
-        "evicted": client.name,
+        "evicted": device.name,
         "peer": node_id(peer),
-        "tunnels": [wireguard_text(client.wireguard)],
+        "tunnels": [wireguard_text(device.wireguard)],
         "guests": [],
         "ended_tokens": [],
         "warnings": [],
         "changed": True,
     }
     before, _ = read_evictions(mesh, annexes.body(EVICTED))
-    if client.wireguard in before:
+    if device.wireguard in before:
         context.committer.check_written()
         return Change(response={**response, "changed": False})
-    keys = keys_to_evict(context.facts, before, client)
-    documents = _sign_setting(context, client.wireguard, reason)
+    keys = keys_to_evict(context.facts, before, device)
+    documents = _sign_setting(context, device.wireguard, reason)
     annexes.set(EVICTED, signed_body(mesh, *context.authority.admin(), keys))
     return Change(documents=documents, response=response, waits_for_annexes=True, retry=True)
 
 
-def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: Device) -> frozenset[bytes]:
-    """The keys from `before` and that of `client`. If they do not fit into one annex, keys that no peer lists any more
+def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], device: Device) -> frozenset[bytes]:
+    """The keys from `before` and that of `device`. If they do not fit into one annex, keys that no peer lists any more
     are dropped. Raises `LocalError`."""
-    keys = before | {client.wireguard}
+    keys = before | {device.wireguard}
     if len(keys) > MAX_EVICTED:
-        keys &= {*facts.listings_with_evicted, client.wireguard}
+        keys &= {*facts.listings_with_evicted, device.wireguard}
     if len(keys) > MAX_EVICTED:
         message = f"{MAX_EVICTED} evicted devices are still connected to a peer"
         raise LocalError("too-many-evicted", message, "evict those peers")
@@ -77,9 +77,9 @@ class DeviceEvictionUpgrade(Behaviour):
 def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[bytes, ...]:
     directory = context.directory
     names = (
-        f"{client.name}.{directory.members[client.primary_peer or peer].record.name}"
-        for peer, client in context.facts.devices.values()
-        if client.wireguard == key
+        f"{device.name}.{directory.members[device.primary_peer or peer].record.name}"
+        for peer, device in context.facts.devices.values()
+        if device.wireguard == key
     )
     value = setting_value(next(names, ""), reason)
     return context.setting_signer.sign_change(directory.setting(setting_name(key)), lambda _: value).documents

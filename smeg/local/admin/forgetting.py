@@ -37,23 +37,23 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     name, seconds = arguments.get("node"), arguments.get("dead_for")
     if (name is None) == (seconds is None):
         raise LocalError("bad-argument", "give either a node, or how long members must have been offline")
-    admin, seed = context.authority.admin()
+    admin, secret = context.authority.admin()
     _check_connected(directory)
-    dead = _dead_named(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
+    dead = _find_dead(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
     admins = directory.admin_nodes()
-    chosen = [member for member in dead if member.key not in admins]
-    if name is not None and dead and not chosen:
+    targets = [member for member in dead if member.key not in admins]
+    if name is not None and dead and not targets:
         hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
         raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
-    records = [member.record for member in chosen] if not arguments.get("dry_run") else []
+    records = [member.record for member in targets] if not arguments.get("dry_run") else []
     batches = (records[at : at + MAX_LIST_ENTRIES] for at in range(0, len(records), MAX_LIST_ENTRIES))
-    documents = [seal_forgotten_records(context.mesh, admin.document, seed, batch, wall).raw for batch in batches]
+    documents = [seal_forgotten_records(context.mesh, admin.document, secret, batch, wall).raw for batch in batches]
     live = (member for key, member in directory.members.items() if not directory.is_pruned(key))
     response: Forgotten = {
-        "forgotten": _names(chosen),
-        "admins": _names([member for member in dead if member.key in admins]),
-        "older": _names([member for member in live if chosen and member.record.protocol < Since.FORGETTING]),
-        "warnings": stale_reference_warnings(directory, chosen, wall),
+        "forgotten": _name_rows(targets),
+        "admins": _name_rows([member for member in dead if member.key in admins]),
+        "older": _name_rows([member for member in live if targets and member.record.protocol < Since.FORGETTING]),
+        "warnings": stale_reference_warnings(directory, targets, wall),
         "changed": bool(documents),
     }
     return Change(documents=(admin.document.raw, *documents) if documents else (), response=response)
@@ -67,13 +67,13 @@ def _check_connected(directory: MemberDirectory) -> None:
         raise LocalError("cut-off", message, "`smeg-cli doctor` looks for the cause")
 
 
-def _dead_before(directory: MemberDirectory, latest: int) -> list[Member]:
-    """The members that have been dead since `latest` (Unix seconds) or longer."""
+def _dead_before(directory: MemberDirectory, cutoff: int) -> list[Member]:
+    """The members that have been dead since `cutoff` (Unix seconds) or longer."""
     members = directory.with_hidden
-    return [members[key] for key, since in directory.dead_since.items() if since <= latest and key in members]
+    return [members[key] for key, since in directory.dead_since.items() if since <= cutoff and key in members]
 
 
-def _dead_named(directory: MemberDirectory, text: str) -> list[Member]:
+def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
     """The dead member that a name or an id means. Empty if it is forgotten already. Raises `LocalError`.
 
     A replaced machine often has the name of its successor. The name then means the dead one.
@@ -95,7 +95,7 @@ def _dead_named(directory: MemberDirectory, text: str) -> list[Member]:
     raise LocalError("not-dead", f"{member.record.name} is not known to be offline", hint)
 
 
-def _names(members: list[Member]) -> list[NodeName]:
+def _name_rows(members: list[Member]) -> list[NodeName]:
     in_order = sorted(members, key=lambda member: (member.record.name, member.key))
     return [{"node": node_id(member.key), "name": member.record.name} for member in in_order]
 

@@ -91,9 +91,9 @@ def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
     if arguments.get("revoke") is True:
         # Prefixes within a revoked one are revoked, too.
         remaining = tuple(prefix for prefix in before.prefixes if not any(map(prefix.subnet_of, requested)))
-        part = next((prefix for prefix in requested if any(map(prefix.subnet_of, remaining))), None)
-        if part is not None:
-            message = f"{unmapped(part)} is only a part of a prefix that the node may advertise"
+        partial = next((prefix for prefix in requested if any(map(prefix.subnet_of, remaining))), None)
+        if partial is not None:
+            message = f"{unmapped(partial)} is only a part of a prefix that the node may advertise"
             raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
         return replace(before, prefixes=remaining, exit=before.exit and not requests_exit, role=role)
     added = [prefix for prefix in requested if not any(map(prefix.subnet_of, before.prefixes))]

@@ -22,15 +22,15 @@ INTERVAL_SECONDS = 600.0
 class HistoryLists(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._ask_at: float | None = None
+        self._request_at: float | None = None
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Ask the Membership actor for the entries. `update` handles its response."""
-        if self._ask_at is None:
-            self._ask_at = schedule.now + INTERVAL_SECONDS
-        if not schedule.is_due(self._ask_at):
+        if self._request_at is None:
+            self._request_at = schedule.now + INTERVAL_SECONDS
+        if not schedule.is_due(self._request_at):
             return []
-        self._ask_at = schedule.now + INTERVAL_SECONDS
+        self._request_at = schedule.now + INTERVAL_SECONDS
         return [m.HistoryAsked(self._context.mesh)] if self._context.authority.is_admin() else []
 
     def update(self, message: Message, now: float) -> None:
@@ -44,15 +44,15 @@ class HistoryLists(Behaviour):
     def _sign_changed_lists(self, entries: Iterable[bytes]) -> None:
         """Shard the 8-byte entry ids over `HISTORY_LISTS` lists, and sign each list that has changed."""
         context = self._context
-        parts: defaultdict[int, set[bytes]] = defaultdict(set)
+        shards: defaultdict[int, set[bytes]] = defaultdict(set)
         for entry in entries:
-            parts[1 + entry[0] % HISTORY_LISTS].add(entry)
-        admin, seed = context.authority.admin()
-        for part in range(1, HISTORY_LISTS + 1):
-            before = context.directory.facts.settings.documents.get(history_list_key(admin.key, part))
+            shards[1 + entry[0] % HISTORY_LISTS].add(entry)
+        admin, secret = context.authority.admin()
+        for shard in range(1, HISTORY_LISTS + 1):
+            before = context.directory.facts.settings.documents.get(history_list_key(admin.key, shard))
             # If there are too many entries, all admins choose the same ones.
-            chosen = frozenset(sorted(parts[part])[:MAX_LIST_ENTRIES])
+            chosen = frozenset(sorted(shards[shard])[:MAX_LIST_ENTRIES])
             if chosen != (before.entries if isinstance(before, HistoryList) else frozenset()):
                 serial = max(context.wall(), before.serial + 1 if before is not None else 0)
-                document = seal_history_list(context.mesh, admin.document, seed, part, serial, chosen)
+                document = seal_history_list(context.mesh, admin.document, secret, shard, serial, chosen)
                 context.committer.commit(Change(documents=(admin.document.raw, document.raw)))

@@ -110,7 +110,7 @@ def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> li
 @handles(CANCEL_TOKEN)
 def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[CancelledToken]:
     directory = context.directory
-    key = _find(directory, arguments["token"])
+    key = _find_invitation(directory, arguments["token"])
     users = _current_users(directory).get(key, [])
     response = CancelledToken(id=_token_id(key), used_by=sorted(each.record.name for each in users), changed=True)
     if key in _cancelled(directory) or TokenSummary.of(_invites(directory)[key]) in directory.retired_tokens():
@@ -126,14 +126,14 @@ class TokenExpiry(Behaviour):
         self._context = context
         self._check_at: float | None = None
         self._no_check_before = 0.0
-        self._started_wall: int | None = None
+        self._started_unix: int | None = None
         """When this daemon first learned of the tokens, in Unix seconds."""
         self._grace_ends_at = 0.0
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.AuthorityChanged | m.DateChanged):
-            if self._started_wall is None:
-                self._started_wall = self._context.wall()
+            if self._started_unix is None:
+                self._started_unix = self._context.wall()
                 self._grace_ends_at = now + STARTUP_GRACE
             self._check_at = max(now, self._no_check_before)
 
@@ -176,7 +176,7 @@ class TokenExpiry(Behaviour):
     def _close_at(self, invitation: InviteCertificate, now: float) -> float:
         """When to close an invitation, by the monotonic clock."""
         close_at = now + (invitation.deadline + EXPIRY_GRACE - self._context.wall())
-        is_from_earlier_start = self._started_wall is not None and invitation.serial < self._started_wall
+        is_from_earlier_start = self._started_unix is not None and invitation.serial < self._started_unix
         return max(close_at, self._grace_ends_at) if is_from_earlier_start else close_at
 
 
@@ -189,7 +189,7 @@ def _users_to_keep(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
 
 def _sign_closing(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
     """Sign the closing of the invitation with this hash. Of its users, only `staying` remain members."""
-    admin, seed = context.authority.admin()
+    admin, secret = context.authority.admin()
     if len(staying) > MAX_LIST_ENTRIES:
         message = (
             f"{len(staying)} members have joined with this token; a token with more than {MAX_LIST_ENTRIES} members "
@@ -197,11 +197,11 @@ def _sign_closing(context: MeshContext, key: bytes, staying: Collection[NodeKey]
         )
         raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
     token = TokenSummary.of(_invites(context.directory)[key])
-    end = seal_invite_revocation(context.mesh, key, admin.document, seed, staying, context.wall(), token)
+    end = seal_invite_revocation(context.mesh, key, admin.document, secret, staying, context.wall(), token)
     return admin.document.raw, end.raw
 
 
-def _find(directory: MemberDirectory, text: str) -> bytes:
+def _find_invitation(directory: MemberDirectory, text: str) -> bytes:
     """The hash of the invitation whose id begins with this text."""
     found = [key for key in _invites(directory) if len(text) >= 4 and _token_id(key).startswith(text.lower())]
     if len(found) != 1:
@@ -217,8 +217,8 @@ def _invites(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
 def _cancelled(directory: MemberDirectory) -> set[bytes]:
     """The hashes of the invitations that were closed before their expiry."""
     invites = _invites(directory)
-    ends = (end for end in directory.documents(Revocation) if end.invite in invites)
-    return {end.invite for end in ends if not is_expiry(end, invites[end.invite])}
+    closings = (each for each in directory.documents(Revocation) if each.invite in invites)
+    return {each.invite for each in closings if not is_expiry(each, invites[each.invite])}
 
 
 def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertificate) -> bool:

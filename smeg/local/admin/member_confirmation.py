@@ -40,7 +40,7 @@ class MemberConfirmer(Behaviour):
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.MembersChanged):
-            self._just_quarantined |= {node for node, why in message.gone if why == Verdict.QUARANTINED.value}
+            self._just_quarantined |= {node for node, reason in message.gone if reason == Verdict.QUARANTINED.value}
             if self._check_at is None:
                 self._check_at = now
 
@@ -84,7 +84,7 @@ class MemberConfirmer(Behaviour):
 
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
         """Sign a new version of one shard (`part`) of the confirmed nodes. Empty if the shard has all `nodes`."""
-        admin, seed = self._context.authority.admin()
+        admin, secret = self._context.authority.admin()
         current = self._directory.facts.settings.documents.get(confirmation_key(admin.key, part))
         before = current.members if isinstance(current, Confirmation) else frozenset()
         if all(node[:PREFIX_BYTES] in before for node in nodes):
@@ -93,5 +93,5 @@ class MemberConfirmer(Behaviour):
         remaining = {node for node in self._directory.all_members() if node[:PREFIX_BYTES] in before}
         chosen = sorted(nodes | remaining)[:MAX_LIST_ENTRIES]
         serial = max(self._context.wall(), current.serial + 1 if current is not None else 0)
-        document = seal_confirmation(self._context.mesh, admin.document, seed, part, serial, chosen)
+        document = seal_confirmation(self._context.mesh, admin.document, secret, part, serial, chosen)
         return admin.document.raw, document.raw

@@ -56,7 +56,7 @@ class MeshRules(Behaviour):
         state = self._merged_state()
         self._require_trial(state)
         signed = self._signer.sign_copy(state.without_trials())
-        return Change(documents=signed.documents, response=_applied(signed.number))
+        return Change(documents=signed.documents, response=_response(signed.number))
 
     @method_handles(RULES_REMOVE)
     def remove(self, arguments: InMesh) -> Change[AppliedRules]:
@@ -129,14 +129,14 @@ class MeshRules(Behaviour):
         current = state.setting
         is_undisputed = not state.lost and not self._directory.facts.settings.are_rules_lost
         if rules.equals_but_for_version(rules_of(current)) and is_undisputed:
-            unchanged = _applied(current.version if current is not None else 0)
+            unchanged = _response(current.version if current is not None else 0)
             return Change(response={**unchanged, "already": True, "changed": False})
         signed = self._signer.sign_change(state, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
-        response = _applied(signed.number, rules.until)
+        response = _response(signed.number, rules.until)
         if state.lost and confirms is None:
             response["lost_by"] = signers(self._directory, state.lost)
         return Change(documents=signed.documents, response=response)
 
 
-def _applied(version: int, trial_until: int = 0) -> AppliedRules:
+def _response(version: int, trial_until: int = 0) -> AppliedRules:
     return {"version": version, "trial_until": trial_until or None, "lost_by": [], "changed": True}

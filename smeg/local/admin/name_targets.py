@@ -23,7 +23,7 @@ from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
 from smeg.rules.verdicts import Evaluator
 
-_WITH_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
+_HOST_AND_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
 """`HOST:PORT`, or `HOST#PORT` as in dnsmasq and Pi-hole."""
 _SITES_HINT = "`smeg-cli shares` lists the shared subnets and their sites"
 
@@ -53,7 +53,7 @@ class TargetFinder:
         return DnsRecord(key, first.host, True, SplitDnsOptions(first.port, second, self._site if has_member else ""))
 
     def _server(self, text: str) -> DnsServer:
-        parts = _WITH_PORT.fullmatch(text.strip())
+        parts = _HOST_AND_PORT.fullmatch(text.strip())
         if parts is None:
             return DnsServer(self._find(text), DNS_PORT)
         host, port = (each for each in parts.groups() if each is not None)

@@ -21,6 +21,8 @@ MAX_RETAINED = MAX_PARTS * MAX_LIST_ENTRIES
 
 
 class _Rank(IntEnum):
+    """A lower rank is retained first."""
+
     OWN_CERTIFICATE = 0
     """The node that signs the removal needs it."""
     WHOLE_MESH = 1

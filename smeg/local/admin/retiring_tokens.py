@@ -50,7 +50,7 @@ class TokenRetirement(Behaviour):
         if self._connected_checks >= CONNECTED_CHECKS:
             self._connected_checks = 0
             for latest, in_use in lists:
-                self._context.committer.commit(Change(documents=_sign(self._context, latest, in_use)))
+                self._context.committer.commit(Change(documents=_sign_cutoff(self._context, latest, in_use)))
         return []
 
     def _is_well_connected(self) -> bool:
@@ -105,7 +105,7 @@ def exempt_new_token(context: MeshContext, token: TokenSummary) -> tuple[bytes, 
     if len(previous.in_use) >= MAX_LIST_ENTRIES:
         message = "by this host's clock, the token would expire earlier than tokens that have expired already"
         raise LocalError("clock-wrong", message, "set the clock, or give a longer time with `--expires`")
-    return _sign(context, token, {token.invite, *previous.in_use})
+    return _sign_cutoff(context, token, {token.invite, *previous.in_use})
 
 
 def _cutoff(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
@@ -113,10 +113,10 @@ def _cutoff(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
     return max(latest.deadline + 1, previous.before if previous is not None else 0)
 
 
-def _sign(context: MeshContext, latest: TokenSummary, in_use: set[bytes]) -> tuple[bytes, ...]:
-    admin, seed = context.authority.admin()
+def _sign_cutoff(context: MeshContext, latest: TokenSummary, in_use: set[bytes]) -> tuple[bytes, ...]:
+    admin, secret = context.authority.admin()
     previous = context.directory.retired_tokens().list_for(latest)
     cutoff = _cutoff(latest, previous)
     serial = max(cutoff, previous.serial + 1 if previous is not None else 0)
-    document = seal_expired_tokens(context.mesh, admin.document, seed, serial, cutoff, in_use, context.wall())
+    document = seal_expired_tokens(context.mesh, admin.document, secret, serial, cutoff, in_use, context.wall())
     return admin.document.raw, document.raw

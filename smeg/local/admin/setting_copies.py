@@ -71,14 +71,14 @@ class SettingCopies(Behaviour):
         states = {name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)}
         if states and not self._context.authority.is_admin():
             states = {}
-        self._due_signatures = [*self._copies(states), *self._merges(states)]
+        self._due_signatures = [*self._due_copies(states), *self._due_merges(states)]
         if not self._due_signatures:
             self._due_at = None
         elif self._due_at is None:
             self._due_at = max(self._paused_until, now + self._delay(states))
         self._conflicts = conflicts(directory, states)
 
-    def _copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
+    def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for state in (states[name] for name in LAST_WRITER_WINS if name in states):
             checked = self._checked_times(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
@@ -94,7 +94,7 @@ class SettingCopies(Behaviour):
                 checked[id_] = checked.get(id_, False) or (state.name, id_) in clock.in_future
         return checked
 
-    def _merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
+    def _due_merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for merge in filter(None, (kind.legacy_values for kind in KINDS)):
             for state, value in merge(states, mesh_and_signers(self._directory)):
                 yield partial(self._signer.sign_merge, state, value)

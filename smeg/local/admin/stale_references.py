@@ -22,18 +22,18 @@ from smeg.rules.rebinding import command_to_rebind, stale_names
 from smeg.rules.signed_rules import rules_of
 
 MAX_WARNINGS = 20
-"""For one `forget` or `evict`."""
+"""The limit for one `forget` or `evict`."""
 
 
 def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Member], wall: int) -> list[ProblemRow]:
     if not removed:
         return []
-    removal = _Removal(directory, removed)
-    found = (*removal.rules(directory.facts.at(wall)), *removal.tags(), *removal.dns_records())
+    references = _StaleReferences(directory, removed)
+    found = (*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records())
     return list(map(problem_row, islice(found, MAX_WARNINGS)))
 
 
-class _Removal:
+class _StaleReferences:
     def __init__(self, directory: MemberDirectory, removed: Sequence[Member]) -> None:
         self._directory = directory
         self._mesh = directory.mesh_name
@@ -42,7 +42,7 @@ class _Removal:
         self._staying = {each.record.name: each for key, each in directory.members.items() if key not in self._removed}
 
     def rules(self, facts: MeshFacts) -> Iterator[Problem]:
-        """Also lists names that were stale before, because reapplying the rules rebinds those, too."""
+        """Warn if the rules name a removed member. Lists all stale names, because reapplying rebinds them all."""
         signed = rules_of(self._settings.rules.setting)
         if not signed.names:
             return

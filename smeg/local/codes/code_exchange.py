@@ -1,8 +1,9 @@
-"""Exchanges a short code for an invitation token by SPAKE2, a password-authenticated key exchange (RFC 9382).
+"""Exchanges a short code for an invitation token by SPAKE2, a password-authenticated key exchange.
 
 Both sides prove that they know the words without sending them. An eavesdropper learns nothing. An attacker who guesses
 the words, or sits in the middle, has one guess per exchange. The joiner proves its knowledge first, so an attacker who
-aborts learns nothing. The token is encrypted and authenticated with the key from this exchange.
+aborts learns nothing. The token is encrypted and authenticated with the key from this exchange. The `spake2` package
+derives that key differently than RFC 9382 does.
 
 | | joiner | inviter |
 |---|---|---|
@@ -38,15 +39,15 @@ class _Keys:
         self._shared = shared
 
     def proof(self) -> bytes:
-        return self._derived(b"smeg-code-proof")
+        return self._derive(b"smeg-code-proof")
 
     def receipt(self) -> bytes:
-        return self._derived(b"smeg-code-rcpt")
+        return self._derive(b"smeg-code-rcpt")
 
     def box(self) -> SecretBox:
-        return SecretBox(self._derived(b"smeg-code-box"))
+        return SecretBox(self._derive(b"smeg-code-box"))
 
-    def _derived(self, purpose: bytes) -> bytes:
+    def _derive(self, purpose: bytes) -> bytes:
         return blake2b(key=self._shared, digest_size=PROOF_BYTES, person=purpose).digest()
 
 

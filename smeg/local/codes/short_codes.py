@@ -66,12 +66,12 @@ def parse_code(text: str) -> Code:
     """The code in `text`. Raises `LocalError` (`code-unreadable`), also if a word is not in the lists."""
     found = _CODE.fullmatch(re.sub(r"\s*([@,])\s*", r"\1", _normalise(text)))
     if found is None:
-        wrong = "is not a code" if "@" in text else "lacks the address of the machine that created the code"
-        raise LocalError("code-unreadable", f"{text.strip()!r} {wrong}", _HINT)
+        reason = "is not a code" if "@" in text else "lacks the address of the machine that created the code"
+        raise LocalError("code-unreadable", f"{text.strip()!r} {reason}", _HINT)
     for word, words in ((found["first"], FIRST), (found["second"], SECOND)):
         if word not in words:
-            near = get_close_matches(word, words, 1)
-            suggestion = f" (did you mean {near[0]}?)" if near else ""
+            similar = get_close_matches(word, words, 1)
+            suggestion = f" (did you mean {similar[0]}?)" if similar else ""
             raise LocalError("code-unreadable", f"{word!r} is not a word of a code{suggestion}", _HINT)
     endpoint, *lan = map(_parse_address, found["addresses"].split(","))
     if len(lan) > 1:
@@ -122,8 +122,8 @@ class ActiveCodes:
         candidates = ((start + step) % MAX_NUMBER + 1 for step in range(MAX_NUMBER))
         number = next(candidate for candidate in candidates if candidate not in taken)
         self._recent_numbers.append(number)
-        one, two = self._entropy(2)
-        words = f"{FIRST[one]}-{SECOND[two]}"
+        first, second = self._entropy(2)
+        words = f"{FIRST[first]}-{SECOND[second]}"
         self._codes[number] = ActiveCode(words, token, expires_at)
         return number, words
 

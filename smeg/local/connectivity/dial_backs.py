@@ -43,7 +43,7 @@ If the node was reached at an address that it does not publish, the 4 or 16 byte
 release 1.1 ignore such a result.
 """
 INCONCLUSIVE_BYTES = 1
-"""An inconclusive result has only the `outside` byte. Releases up to 6 treat it as an empty result."""
+"""An inconclusive result has only the `outside` byte. Release 1.5 and older treat it as an empty result."""
 
 ROUND_TIMEOUT = 5.0
 """Seconds to wait for the results, or more if this node's link is slow."""
@@ -125,7 +125,7 @@ class Round:
         return out
 
     def add_result(self, message: m.Received, now: float) -> None:
-        """Raises `RemoteError` if the answer is malformed."""
+        """Record a tester's `DIAL_BACK_RESULT`. Raises `RemoteError` if it is malformed."""
         _, items = unpack(message.payload)
         lengths = (NUMBER_BYTES, None, 1) if len(items) == 3 else (NUMBER_BYTES, None)
         number, result, *ping = expect(items, *lengths)
@@ -186,12 +186,12 @@ class DialBackResponder:
         member = members.get(message.sender) if message.sender is not None else None
         if member is None:
             return []
-        pinged = str(member.address) if member.record.protocol >= Since.PINGS else ""
+        ping_to = str(member.address) if member.record.protocol >= Since.PINGS else ""
         can_be_dialled = member.may_be_peer and member.record.wireguard
-        if not (can_be_dialled or pinged) or not self._rate_limits.take(member.key, now):
+        if not (can_be_dialled or ping_to) or not self._rate_limits.take(member.key, now):
             return []
         round_number = int.from_bytes(number, "big")
-        return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.rtt, pinged)]
+        return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.rtt, ping_to)]
 
     def report_result(
         self, message: m.DialledBack, members: Members, reach: m.UdpReach = m.UdpReach.INTERNET
@@ -201,8 +201,8 @@ class DialBackResponder:
         octets = bytes((result.tcp, result.udp, result.outside)) if result is not None else b""
         if result is not None and result.unpublished:
             octets += ip_address(result.unpublished).packed
-        needed = m.UdpReach.PRIVATE if is_private(message.address) else m.UdpReach.INTERNET
-        if result is not None and result.tcp and not result.udp and reach < needed:
+        test_scope = m.UdpReach.PRIVATE if is_private(message.address) else m.UdpReach.INTERNET
+        if result is not None and result.tcp and not result.udp and reach < test_scope:
             octets = bytes((result.outside,))
         items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
         member = members.get(message.member)

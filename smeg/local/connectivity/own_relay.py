@@ -18,7 +18,7 @@ from smeg.schedule import Schedule
 
 
 class OwnRelay:
-    """`own` is the key of this node."""
+    """Gathers the inputs of `RelayChoice` from state updates. `own` is the key of this node."""
 
     def __init__(self, own: NodeKey) -> None:
         self._own = own
@@ -27,6 +27,7 @@ class OwnRelay:
         self._down_or_timed_out: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down, or from which this client gets no heartbeats."""
         self._unresponsive: frozenset[NodeKey] = frozenset()
+        """Members whose direct tunnel does not respond."""
         self._unfit_relays: frozenset[NodeKey] = frozenset()
         self._peer_lag = 0.0
         self._next_hops: frozenset[NodeKey] | None = None
@@ -60,8 +61,8 @@ class OwnRelay:
         published = writer.wanted.via
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(published), None))
-        down, stall = self._down_or_timed_out, self._peer_lag
-        self._choice.update(self._members, self._pruned, schedule, down, self._unresponsive, self._unfit_relays, stall)
+        down, lag = self._down_or_timed_out, self._peer_lag
+        self._choice.update(self._members, self._pruned, schedule, down, self._unresponsive, self._unfit_relays, lag)
         direct = set(self._next_hops or ())
         if Relays(self._members, self._pruned).decrypted_members():
             # Packets that a peer decrypts and relays to this node use the direct path too, so all members must know it.

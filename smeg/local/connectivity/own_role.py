@@ -81,7 +81,8 @@ class OwnRole(Behaviour):
 
     def _reason_to_stay_peer(self) -> str:
         """For `status`: why this node must be a peer even if it is unreachable. Empty if there is no such reason."""
-        if self._context.committer.stored.statics or self._context.backup_devices:
+        own_devices = self._context.committer.stored.statics
+        if own_devices or self._context.backup_devices:
             return "devices connect to it"
         return "it forwards packets for others" if self._settings.forwards_for_others else ""
 

@@ -40,7 +40,7 @@ INCONCLUSIVE_BACKOFF = (2.0, 30.0)
 FALLBACK_AFTER = 60.0
 """Seconds without a live peer after which a client acts as a peer, so that the mesh has one."""
 REQUESTERS_PER_NEW_PEER = 8
-"""How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
+"""The average number of nodes that request a test from a new peer at once, among those without an outside tester."""
 
 
 class Testers:
@@ -53,8 +53,8 @@ class Testers:
         self.pruned: frozenset[NodeKey] = frozenset()
         self.outside: Collection[NodeKey] = ()
         """The testers of the last round that are outside this node's network."""
-        self._seen = self.members, self.pruned
-        self._seen_peers: set[NodeKey] = set()
+        self._last_polled = self.members, self.pruned
+        self._known_peers: set[NodeKey] = set()
         """The eligible peers as of the last `poll_new_peers`."""
         self._new_peers: frozenset[NodeKey] = frozenset()
 
@@ -70,13 +70,13 @@ class Testers:
     def poll_new_peers(self) -> bool:
         """Record the peers that are new since the last call. Returns whether to start a round with them now, which in a
         large mesh only a few random nodes do."""
-        (members, pruned), self._seen = self._seen, (self.members, self.pruned)
+        (members, pruned), self._last_polled = self._last_polled, (self.members, self.pruned)
         changed = self.members.changed_since(members) | (pruned ^ self.pruned)
         eligible = frozenset(self._eligible(filter(self.members.rings.is_peer, changed)))
-        new = eligible - self._seen_peers
-        self._seen_peers -= changed
-        self._seen_peers |= eligible
-        if not new or self._random.random() * len(self._seen_peers) >= REQUESTERS_PER_NEW_PEER:
+        new = eligible - self._known_peers
+        self._known_peers -= changed
+        self._known_peers |= eligible
+        if not new or self._random.random() * len(self._known_peers) >= REQUESTERS_PER_NEW_PEER:
             return False
         self._new_peers = new
         return True
@@ -263,7 +263,7 @@ class Reachability:
         return self._round.requests(self._entropy)
 
     def add_result(self, message: m.Received, now: float) -> None:
-        """Raises `RemoteError` if the answer is malformed."""
+        """Pass a tester's result to the running round. Raises `RemoteError` if it is malformed."""
         if self._round is not None:
             self._round.add_result(message, now)
 
@@ -279,7 +279,7 @@ class Reachability:
         return ended.finish(self._testers.members, self._testers.names_of_outdated_peers())
 
     def _outcome_of(self, results: Mapping[NodeKey, m.DialBackResult], outside: list[NodeKey]) -> Outcome | None:
-        """None if the round is inconclusive."""
+        """Combine the results of a round. `outside` are the outside testers. None if the round is inconclusive."""
         if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(results[key]) for key in outside):
             return Outcome.DIALLABLE
         majority = majority_outcome(results.values())

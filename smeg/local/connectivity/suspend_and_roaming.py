@@ -27,8 +27,8 @@ class SuspendAndRoamingDetector:
     def __init__(self, own_addresses: Collection[str], suspended_seconds: float) -> None:
         self._own_addresses = frozenset(own_addresses)
         self._suspended_seconds = suspended_seconds
-        self._ran_at = -inf
-        self._seen_at: dict[tuple[bytes, int], Address] = {}
+        self._last_wake_up = -inf
+        self._reported: dict[tuple[bytes, int], Address] = {}
         """The source address that each member reported last, by its gossip key (`curve`) and the IP version."""
         self._move_reported_at = -inf
 
@@ -39,8 +39,8 @@ class SuspendAndRoamingDetector:
         daemon is stopped, which shows as a very late wake-up.
         """
         was_suspended = suspended_seconds - self._suspended_seconds >= SHORTEST_SUSPENSION
-        was_stopped = deadline is not None and now - max(deadline, self._ran_at) > MAX_WAKE_UP_DELAY
-        self._ran_at = now
+        was_stopped = deadline is not None and now - max(deadline, self._last_wake_up) > MAX_WAKE_UP_DELAY
+        self._last_wake_up = now
         if not was_suspended and not was_stopped:
             return None
         self._suspended_seconds = suspended_seconds
@@ -50,7 +50,7 @@ class SuspendAndRoamingDetector:
         before, self._own_addresses = self._own_addresses, frozenset(own_addresses)
         if before == self._own_addresses:
             return None
-        self._seen_at.clear()
+        self._reported.clear()
         return m.SleptOrMoved(has_slept=False, has_moved=True)
 
     def address_reported(self, curve: bytes, raw: bytes, now: float) -> m.SleptOrMoved | None:
@@ -59,12 +59,12 @@ class SuspendAndRoamingDetector:
         address = parse_reported_address(raw)
         if address is None:
             return None
-        before = self._seen_at.pop((curve, address.version), address)
+        before = self._reported.pop((curve, address.version), address)
         has_moved = before != address and now >= self._move_reported_at + REPORTED_MOVE_INTERVAL
         if has_moved:
             self._move_reported_at = now
-            self._seen_at.clear()
-        elif len(self._seen_at) >= MAX_REPORTS:
-            del self._seen_at[next(iter(self._seen_at))]
-        self._seen_at[curve, address.version] = address
+            self._reported.clear()
+        elif len(self._reported) >= MAX_REPORTS:
+            del self._reported[next(iter(self._reported))]
+        self._reported[curve, address.version] = address
         return m.SleptOrMoved(has_slept=False, has_moved=True) if has_moved else None

@@ -1,4 +1,6 @@
-"""Validates the backup peer (`--spare`) and the key of a new device, and lists the devices that a peer backs up."""
+"""Validates the backup peer and the key of a new device, and lists the devices that a peer backs up.
+
+A device fails over to its backup peer, called `spare` in the CLI and in saved data, when its primary peer is down."""
 
 from __future__ import annotations
 
@@ -24,16 +26,16 @@ MAX_BACKUP_DEVICES = 64
 """Devices for which one peer can be the backup."""
 
 
-def devices_backed_by(spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, Device]]) -> list[Device]:
+def devices_backed_by(backup: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, Device]]) -> list[Device]:
     """The devices with this backup peer, which serves only the first `MAX_BACKUP_DEVICES`. The list is round-robin by
     primary peer, so that no peer can crowd out the others."""
     counts = Counter[NodeKey | None]()
     ranked = []
-    for _, client in devices:
-        if backup_peer_of(client, members) == spare:
-            counts[client.primary_peer] += 1
-            ranked.append((counts[client.primary_peer], client))
-    return [client for _, client in sorted(ranked, key=lambda each: each[0])]
+    for _, device in devices:
+        if backup_peer_of(device, members) == backup:
+            counts[device.primary_peer] += 1
+            ranked.append((counts[device.primary_peer], device))
+    return [device for _, device in sorted(ranked, key=lambda each: each[0])]
 
 
 def with_backup_peer(
@@ -42,30 +44,30 @@ def with_backup_peer(
     """The details of a new device, with the peer of this name as its backup peer. Raises `LocalError`."""
     if not name:
         return details
-    spare = find_backup_peer(context, name, renewed)
-    return replace(details, spare=spare.key, spare_wireguard=spare.certified.wireguard)
+    backup = find_backup_peer(context, name, renewed)
+    return replace(details, spare=backup.key, spare_wireguard=backup.certified.wireguard)
 
 
 def find_backup_peer(context: MeshContext, name: str, renewed: Device | None) -> Member:
     """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
     directory = context.directory
-    spare = member_at(context, name) or find_member(directory, name)
+    backup = member_at(context, name) or find_member(directory, name)
     renewed_key = renewed.wireguard if renewed is not None else None
-    devices = [(peer, client) for peer, client in context.facts.devices.values() if client.wireguard != renewed_key]
-    if spare.key == directory.own:
+    devices = [(peer, device) for peer, device in context.facts.devices.values() if device.wireguard != renewed_key]
+    if backup.key == directory.own:
         reason = "it is the device's first peer"
-    elif spare.key not in directory.members:
+    elif backup.key not in directory.members:
         reason = "it is hidden or in quarantine"
-    elif spare.role is not Role.PEER or not spare.record.wireguard:
+    elif backup.role is not Role.PEER or not backup.record.wireguard:
         reason = "it is a client, so devices cannot connect to it"
-    elif spare.record.protocol < Since.BACKUP_PEERS:
+    elif backup.record.protocol < Since.BACKUP_PEERS:
         reason = "it runs an older release"
-    elif len(devices_backed_by(spare.key, directory.members, devices)) >= MAX_BACKUP_DEVICES:
+    elif len(devices_backed_by(backup.key, directory.members, devices)) >= MAX_BACKUP_DEVICES:
         reason = f"it is the spare of {MAX_BACKUP_DEVICES} devices already"
     else:
-        return spare
+        return backup
     hint = "name another peer: `smeg-cli members --wide` lists them"
-    raise LocalError("bad-spare", f"{spare.record.name} cannot be the spare: {reason}", hint)
+    raise LocalError("bad-spare", f"{backup.record.name} cannot be the spare: {reason}", hint)
 
 
 def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
@@ -73,9 +75,9 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     `LocalError`, also if another peer already has a device with this key."""
     directory = context.directory
     others = context.facts.listings.get(details.wireguard, ())
-    for peer, client in others:
+    for peer, device in others:
         if peer != directory.own:
-            message = f"the device {client.name} of {directory.members[peer].record.name} has this key"
+            message = f"the device {device.name} of {directory.members[peer].record.name} has this key"
             raise LocalError("key-taken", message, "remove that device first, or make another key")
     if not text:
         return details
@@ -88,10 +90,10 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     return replace(details, proof=proof)
 
 
-def describe_backup_peer(spare: Member) -> BackupPeer:
+def describe_backup_peer(backup: Member) -> BackupPeer:
     return {
-        "name": spare.record.name,
-        "wireguard": wireguard_text(spare.certified.wireguard),
-        "endpoints": [str(endpoint) for endpoint in spare.record.wireguard],
-        "address": str(spare.address),
+        "name": backup.record.name,
+        "wireguard": wireguard_text(backup.certified.wireguard),
+        "endpoints": [str(endpoint) for endpoint in backup.record.wireguard],
+        "address": str(backup.address),
     }

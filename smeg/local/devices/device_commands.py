@@ -1,7 +1,7 @@
 """Handles the commands that add, renew, disable and remove this peer's devices (`Device`).
 
 The list of devices is saved first. Then it is published in an annex, and the devices are added to this node's WireGuard
-interface. A device without `details` comes from the older command `export --static`.
+interface. A device without `details` comes from the older command `export --static`. On disk, devices are `statics`.
 """
 
 from __future__ import annotations
@@ -73,33 +73,34 @@ class DeviceCommands:
 
     def announce(self) -> list[Message]:
         """Publish the saved devices, and request tunnels for them."""
-        clients = self._committer.stored.statics
-        wanted = bodies(clients)
+        devices = self._committer.stored.statics
+        wanted = bodies(devices)
         for label in sorted(self._labels | wanted.keys()):
             self._context.publisher.annexes.set(label, wanted.get(label, b""))
         self._labels = frozenset(wanted)
-        return [self._served.serve(clients)]
+        return [self._served.serve(devices)]
 
     @method_handles(ADD_STATIC)
     def add(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
         publisher, wall = self._context.publisher, self._context.wall()
         # A member may stay after its certificate has expired.
         until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
-        return self._add_change(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
+        expires = min(wall + (arguments.get("expires") or LIFETIME), until)
+        return self._save_added(self._with_new_device(arguments, expires))
 
     @method_handles(ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         lifetime = arguments.get("expires")
-        *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
+        *others, added = self._with_new_device(arguments, self._context.wall() + lifetime if lifetime else NEVER)
         added = replace(added, details=with_address(self._context, self._details(added, arguments)))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
-        return self._add_change((*others, added), documents)
+        return self._save_added((*others, added), documents)
 
     @method_handles(PREPARE_DEVICE)
     def prepare(self, arguments: PrepareDeviceRequest) -> Change[PreparedDevice]:
-        present = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
+        existing = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
         self._check_is_peer(label_or_text(arguments.get("name", "")))
-        return Change(response=prepare_config(self._context, arguments, present))
+        return Change(response=prepare_config(self._context, arguments, existing))
 
     @method_handles(RENEW_DEVICE)
     def renew(self, arguments: RenewDeviceRequest) -> Change[AddedDevice]:
@@ -111,47 +112,47 @@ class DeviceCommands:
         default_expiry = NEVER if arguments.get("never_expires") else old.expires
         expires = context.wall() + lifetime if lifetime else default_expiry
         others = without_device(self._committer.stored.statics, old.name)
-        *kept, new = clients = with_device(others, old.name, arguments["wireguard"], context.wall(), expires)
-        self._check_can_publish(clients)
+        *kept, new = devices = with_device(others, old.name, arguments["wireguard"], context.wall(), expires)
+        self._check_can_publish(devices)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
         documents = carry_over(context, old, new, arguments.get("tags", ()))
-        return self._add_change((*kept, new), documents)
+        return self._save_added((*kept, new), documents)
 
-    def _details(self, client: Device, arguments: AddDeviceRequest, renewed: Device | None = None) -> DeviceDetails:
+    def _details(self, device: Device, arguments: AddDeviceRequest, renewed: Device | None = None) -> DeviceDetails:
         """The details that follow from the arguments, without an IPv4 address. Raises `LocalError`."""
         typed = normalize("NFC", arguments["name"]).strip()
-        typed_name = typed if typed != client.name and typed.isprintable() else ""
-        details = DeviceDetails(client.wireguard, exit=arguments.get("exit", False), typed_name=typed_name)
+        typed_name = typed if typed != device.name and typed.isprintable() else ""
+        details = DeviceDetails(device.wireguard, exit=arguments.get("exit", False), typed_name=typed_name)
         details = with_proof(self._context, details, arguments.get("proof"))
         details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
         return with_config_file(self._context, details, arguments)
 
-    def _with_client(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[Device, ...]:
+    def _with_new_device(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[Device, ...]:
         """This node's devices, with the new one appended. Raises `LocalError`."""
         self._check_is_peer()
         name, wall = label_or_text(arguments["name"]), self._context.wall()
         directory = self._context.directory
         directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
-        clients = with_device(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
-        self._check_can_publish(clients)
-        return clients
+        devices = with_device(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
+        self._check_can_publish(devices)
+        return devices
 
-    def _check_can_publish(self, clients: tuple[Device, ...]) -> None:
+    def _check_can_publish(self, devices: tuple[Device, ...]) -> None:
         """Raise `LocalError` unless the last of these devices, which is new, can be published."""
         if self._committer.stored.planned is not None:
             message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
-        if clients[-1].wireguard in self._context.facts.evicted_devices:
+        if devices[-1].wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
-        if not self._context.publisher.annexes.fits(LABEL, body(clients)):
-            message = f"this peer already has {len(clients) - 1} devices, and no room for another"
+        if not self._context.publisher.annexes.fits(LABEL, body(devices)):
+            message = f"this peer already has {len(devices) - 1} devices, and no room for another"
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
 
-    def _add_change(self, clients: tuple[Device, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
-        mesh, publisher, added = self._context.mesh, self._context.publisher, clients[-1]
+    def _save_added(self, devices: tuple[Device, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
+        mesh, publisher, added = self._context.mesh, self._context.publisher, devices[-1]
         response: AddedDevice = {
             "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),
@@ -162,19 +163,19 @@ class DeviceCommands:
             "remarks": [],
             "changed": True,
         }
-        if (spare := backup_peer_of(added, self._context.directory.members)) is not None:
-            response["spare"] = describe_backup_peer(self._context.directory.members[spare])
-        return replace(self._list_change(clients, response), documents=documents)
+        if (backup := backup_peer_of(added, self._context.directory.members)) is not None:
+            response["spare"] = describe_backup_peer(self._context.directory.members[backup])
+        return replace(self._save_devices(devices, response), documents=documents)
 
     @method_handles(DELETE_DEVICE)
     def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
         self._check_is_peer()
         before, name = self._committer.stored.statics, label_or_text(arguments["name"])
-        clients = without_device(before, name)
+        devices = without_device(before, name)
         keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
         if arguments.get("wireguard") not in (None, *keys):
             raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
-        return self._list_change(clients, DeletedDevice(name=arguments["name"], changed=True))
+        return self._save_devices(devices, DeletedDevice(name=arguments["name"], changed=True))
 
     @method_handles(DISABLE_DEVICE)
     def disable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
@@ -184,24 +185,25 @@ class DeviceCommands:
     def enable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), disabled=False)
 
-    def _set_disabled(self, client: Device, disabled: bool) -> Change[SwitchedDevice]:
-        if client.details is None:
-            message = f"{client.name} is from `export --static`, so it cannot be disabled or enabled"
-            raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {client.name}`")
-        after = replace(client, details=client.details.with_disabled(disabled))
-        spare = self._context.directory.members.get(NodeKey(client.details.spare))
-        response = SwitchedDevice(name=client.name, spare=spare.record.name if spare else None, changed=after != client)
-        clients = tuple(after if each is client else each for each in self._committer.stored.statics)
-        return self._list_change(clients, response)
+    def _set_disabled(self, device: Device, disabled: bool) -> Change[SwitchedDevice]:
+        if device.details is None:
+            message = f"{device.name} is from `export --static`, so it cannot be disabled or enabled"
+            raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {device.name}`")
+        after = replace(device, details=device.details.with_disabled(disabled))
+        backup = self._context.directory.members.get(NodeKey(device.details.spare))
+        backup_name = backup.record.name if backup else None
+        response = SwitchedDevice(name=device.name, spare=backup_name, changed=after != device)
+        devices = tuple(after if each is device else each for each in self._committer.stored.statics)
+        return self._save_devices(devices, response)
 
     def _own_device(self, text: str) -> Device:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
         context, name = self._context, ".".join(map(label_or_text, text.split(".")))
-        for client in still_valid(self._committer.stored.statics, context.wall()):
-            is_match = name in (client.name, f"{client.name}.{context.publisher.record.name}")
-            if is_match and client.wireguard not in context.facts.evicted_devices:
-                return client
-        owners = (client.primary_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
+        for device in still_valid(self._committer.stored.statics, context.wall()):
+            is_match = name in (device.name, f"{device.name}.{context.publisher.record.name}")
+            if is_match and device.wireguard not in context.facts.evicted_devices:
+                return device
+        owners = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
         peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
         hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
@@ -216,6 +218,6 @@ class DeviceCommands:
                 hint = f"run `smeg-cli device add {self._context.directory.mesh_name} {new_device}` on {peer}"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
 
-    def _list_change(self, clients: tuple[Device, ...], response: R) -> Change[R]:
-        files = replace(self._committer.stored, statics=clients)
+    def _save_devices(self, devices: tuple[Device, ...], response: R) -> Change[R]:
+        files = replace(self._committer.stored, statics=devices)
         return Change(files=files, response=response, on_saved=lambda now: self.announce())

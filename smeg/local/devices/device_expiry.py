@@ -1,7 +1,7 @@
 """Makes the expiry or eviction of a device permanent, so that setting a clock back cannot revive the device.
 
-The peer that added the device deletes it from its saved state. A backup peer (`spare`) cannot change that peer's list,
-and that peer may be offline. So the backup peer saves which of the listed devices it has seen expire.
+The peer that added the device deletes it from its saved list (`statics`). A backup peer (`spare`) cannot change that
+peer's list, and that peer may be offline. So the backup peer saves which of the listed devices it has seen expire.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ MAX_REMEMBERED = 1024
 """Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
 
 
-def remembered_as_expired(context: MeshContext, clients: Iterable[Device]) -> set[bytes]:
-    """The keys of those `clients` that this node, as their backup peer, has seen expire."""
+def remembered_as_expired(context: MeshContext, devices: Iterable[Device]) -> set[bytes]:
+    """The keys of those `devices` that this node, as their backup peer, has seen expire."""
     remembered = set(context.committer.stored.expired_devices)
-    return {client.wireguard for client in clients if (client.expires, client.wireguard) in remembered}
+    return {device.wireguard for device in devices if (device.expires, device.wireguard) in remembered}
 
 
 class DeviceExpiry(Behaviour):

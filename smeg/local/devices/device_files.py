@@ -41,21 +41,21 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
         response["better_peer"] = peer
     if old is not None:
         response["wireguard"] = wireguard_text(old.wireguard)
-    spare_name = arguments.get("spare")
-    if spare_name is None and details.spare:
+    backup_name = arguments.get("spare")
+    if backup_name is None and details.spare:
         if details.spare in context.directory.members:
-            spare_name = node_id(NodeKey(details.spare))
+            backup_name = node_id(NodeKey(details.spare))
         else:
             response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
-    if spare_name:
-        spare = find_backup_peer(context, spare_name, old)
-        response["spare"], response["spare_id"] = describe_backup_peer(spare), node_id(spare.key)
+    if backup_name:
+        backup = find_backup_peer(context, backup_name, old)
+        response["spare"], response["spare_id"] = describe_backup_peer(backup), node_id(backup.key)
     return response
 
 
 def _others_with_name(context: MeshContext, name: str) -> list[str]:
     members, own = context.directory.members, context.directory.own
-    peers = (client.primary_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
+    peers = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
     return [
         *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
         *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),
@@ -74,8 +74,8 @@ def with_config_file(context: MeshContext, details: DeviceDetails, arguments: Ad
     }
     if "options" in arguments:
         fields["options"] = {option: value for option, value in arguments["options"].items() if value}
-    if spare := context.directory.members.get(NodeKey(details.spare)):
-        fields |= {"spare_endpoint": best_endpoint(spare.record.wireguard), "spare_address": str(spare.address)}
+    if backup := context.directory.members.get(NodeKey(details.spare)):
+        fields |= {"spare_endpoint": best_endpoint(backup.record.wireguard), "spare_address": str(backup.address)}
     try:
         return replace(details, file=msgspec.convert(fields, FileInputs))
     except msgspec.ValidationError as error:

@@ -28,30 +28,30 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
 
 
 def grant_to_device(
-    context: MeshContext, peer: NodeKey, client: Device, arguments: GrantRequest
+    context: MeshContext, peer: NodeKey, device: Device, arguments: GrantRequest
 ) -> Change[NodePermissions]:
     """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
     if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
-        raise LocalError("bad-argument", f"{client.name} is a device, so it can only have tags", "give only --tag")
-    documents, all_tags = change_tags(context, peer, client, arguments.get("tags", ()), arguments.get("revoke") is True)
+        raise LocalError("bad-argument", f"{device.name} is a device, so it can only have tags", "give only --tag")
+    documents, all_tags = change_tags(context, peer, device, arguments.get("tags", ()), arguments.get("revoke") is True)
     if not documents:
         context.committer.check_written()
     response = NodePermissions(
-        name=client.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
+        name=device.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
         already=not documents, changed=bool(documents),
     )  # fmt: skip
     return Change(documents=documents, response=response)
 
 
 def change_tags(
-    context: MeshContext, peer: NodeKey, client: Device, requested: Iterable[str], revoke: bool = False
+    context: MeshContext, peer: NodeKey, device: Device, requested: Iterable[str], revoke: bool = False
 ) -> tuple[tuple[bytes, ...], list[str]]:
     """Sign the change of the tags of a device that `peer` has added. Returns the documents and the resulting tags.
     Raises `LocalError`, also if this node is no admin and something changes."""
-    state = context.directory.setting(tags.device_setting_name(peer, client))
-    before, checked = tags.merged_device_tags(client, state), tags.parse_tags(requested)
+    state = context.directory.setting(tags.device_setting_name(peer, device))
+    before, checked = tags.merged_device_tags(device, state), tags.parse_tags(requested)
     after = tags.apply_change(before.tags, checked, revoke)
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)
-    value = before.next_value(after, tags.device_admission_id(client))
+    value = before.next_value(after, tags.device_admission_id(device))
     return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)

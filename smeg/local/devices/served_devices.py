@@ -1,6 +1,6 @@
 """Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
-Of a device's two peers, the one with the higher epoch number (`epoch`) is active. When the device connects to the
+Of a device's two peers, the one with the higher epoch number is active. When the device connects to the
 standby peer, that peer takes over by raising its epoch. Epochs and handshake times (`HandshakeReport`) are published in
 an annex, which also preserves them across a restart. It changes on each connect or disconnect, and otherwise hourly.
 """
@@ -58,25 +58,25 @@ class ServedDevices(Behaviour):
         context, directory = self._context, self._directory
         self._own, self._is_outdated = own, False
         devices = context.facts.devices.values()
-        own_keys = {client.wireguard for client in own}
-        excluded = own_keys | remembered_as_expired(context, (client for _, client in devices))
+        own_keys = {device.wireguard for device in own}
+        excluded = own_keys | remembered_as_expired(context, (device for _, device in devices))
         others = (each for each in devices if each[1].wireguard not in excluded)
         backed_up = devices_backed_by(directory.own, directory.members, others)
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
-        keys = own_keys | {client.wireguard for client in context.backup_devices}
+        keys = own_keys | {device.wireguard for device in context.backup_devices}
         standby = {
-            client.wireguard: published_report(directory.facts.annexes, peer, client.wireguard).epoch
-            for peer, client in devices
-            if client.wireguard in keys and peer != directory.own and self._has_two_peers(client)
+            device.wireguard: published_report(directory.facts.annexes, peer, device.wireguard).epoch
+            for peer, device in devices
+            if device.wireguard in keys and peer != directory.own and self._has_two_peers(device)
         }
-        enabled = (client for client in own if client.details is None or not client.details.disabled)
+        enabled = (device for device in own if device.details is None or not device.details.disabled)
         self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), standby)
         self._problems = [*self._key_conflicts(), *_too_many(len(backed_up))]
         self._update_at = 0.0 if keys or self._sightings else None
         return self._served
 
-    def _has_two_peers(self, client: Device) -> bool:
-        return client.details is not None and self._directory.own in (client.primary_peer, client.details.spare)
+    def _has_two_peers(self, device: Device) -> bool:
+        return device.details is not None and self._directory.own in (device.primary_peer, device.details.spare)
 
     def act(self, schedule: Schedule) -> list[Message]:
         before = self._served
@@ -87,7 +87,7 @@ class ServedDevices(Behaviour):
         return [] if self._served == before else [self._served]
 
     def _update_sightings(self, now: float) -> None:
-        wall, keys = self._context.wall(), [client.wireguard for client in (*self._own, *self._context.backup_devices)]
+        wall, keys = self._context.wall(), [device.wireguard for device in (*self._own, *self._context.backup_devices)]
         self._update_at = None
         before = {key: self._last_sighting(key) for key in keys}
         current = {key: self._advance_sighting(key, last, wall, now) for key, last in before.items()}
@@ -123,12 +123,12 @@ class ServedDevices(Behaviour):
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
         context, directory = self._context, self._directory
         listed = context.facts.listings if self._own else {}
-        for client in self._own:
-            claims = listed.get(client.wireguard, [])
+        for device in self._own:
+            claims = listed.get(device.wireguard, [])
             competitors: list[NodeKey] = [peer for peer, _ in claims if peer != directory.own]
             if competitors and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
                 name = directory.members[competitors[0]].record.name
-                message = f"members do not reach the device {client.name}, because {name} lists its key, too"
+                message = f"members do not reach the device {device.name}, because {name} lists its key, too"
                 yield DEVICE_KEY_CONFLICT.problem(message, name=name)
 
 

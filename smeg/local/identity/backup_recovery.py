@@ -19,7 +19,7 @@ from smeg.local.contacts import introduce
 from smeg.local.context import MeshContext
 from smeg.local.identity.restore_annex import LABEL, body, restored_at
 from smeg.local.record import sign_with_counter_jump
-from smeg.model.devices.device_list import LABEL as STATIC
+from smeg.model.devices.device_list import LABEL as DEVICES
 from smeg.model.devices.device_list import published_devices
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.problems.members import REPLACED_BY_RESTORE
@@ -53,7 +53,7 @@ class BackupRecovery:
         self._timeout_at = self._wait_until = now + WAIT_TIMEOUT
 
     def poll_waiting(self, schedule: Schedule) -> bool:
-        """Whether this node still waits for its documents from the other members."""
+        """Whether this node still waits for its documents from other members. Schedules a wake-up for the timeout."""
         had_others = bool(self._committer.stored.contacts) or not self._context.directory.is_alone()
         return self._publisher.paused and had_others and not schedule.is_due(self._wait_until)
 
@@ -104,7 +104,7 @@ class BackupRecovery:
         files = replace(
             stored,
             profile=record.profile,
-            statics=published_devices(annexes) if STATIC in annexes else stored.statics,
+            statics=published_devices(annexes) if DEVICES in annexes else stored.statics,
             restored=max(stored.restored, self._last_restored_at() + 1),
             stale=False,
         )

@@ -60,14 +60,14 @@ MAX_PAUSED_DUPLICATES = 1024
 class _MeshState(Struct):
     config: m.DuplicateCheckContacts
     """The reflectors, and this node's restore time and record sequence number (`counter`)."""
-    last_at: float = -MIN_CHALLENGE_INTERVAL
-    wait: float = MIN_CHALLENGE_INTERVAL
+    last_sent_at: float = -MIN_CHALLENGE_INTERVAL
+    interval: float = MIN_CHALLENGE_INTERVAL
     missing_echoes: int = REQUIRED_ECHOES
     duplicate_counter: int = 0
     """The highest record sequence number that a duplicate has reported."""
 
     def reset_backoff(self) -> None:
-        self.wait, self.missing_echoes = MIN_CHALLENGE_INTERVAL, REQUIRED_ECHOES
+        self.interval, self.missing_echoes = MIN_CHALLENGE_INTERVAL, REQUIRED_ECHOES
 
 
 class _SentChallenge(Struct):
@@ -122,7 +122,7 @@ class DuplicateDetector:
             self._meshes.pop(mesh, None)
 
     def receive(self, message: m.Received, now: float) -> list[Message]:
-        """Raises `RemoteError`."""
+        """Mirror a member's message, or handle a mirrored one. Raises `RemoteError`."""
         if not self._rate_limits.take(message.curve, now):
             raise RemoteError("member-rate", "the member sends too many greetings")
         kind, items = unpack(message.payload)
@@ -148,7 +148,7 @@ class DuplicateDetector:
             state.missing_echoes -= 1
 
     def _respond(self, state: _MeshState, request: IdentityMessage, reflector: Contact, now: float) -> list[Message]:
-        """A challenge may be a replay, so it does not prove that a duplicate exists."""
+        """Respond to a challenge. It may be a replay, so it does not prove that a duplicate exists."""
         mesh = state.config.mesh
         out: list[Message] = [self._message(state, reflector, MessageKind.RESPONSE, request.nonce, now)]
         if request.purpose is MessageKind.CHALLENGE:
@@ -199,11 +199,11 @@ class DuplicateDetector:
 
     def _next_challenge_at(self, state: _MeshState) -> float | None:
         if self.pause is not None:
-            return state.last_at + min(state.wait, PAUSED_CHALLENGE_INTERVAL)
-        return state.last_at + state.wait if state.missing_echoes > 0 else None
+            return state.last_sent_at + min(state.interval, PAUSED_CHALLENGE_INTERVAL)
+        return state.last_sent_at + state.interval if state.missing_echoes > 0 else None
 
     def _send_challenge(self, state: _MeshState, now: float) -> list[Message]:
-        state.last_at, state.wait = now, min(2 * state.wait, MAX_CHALLENGE_INTERVAL)
+        state.last_sent_at, state.interval = now, min(2 * state.interval, MAX_CHALLENGE_INTERVAL)
         self._sent = {key: each for key, each in self._sent.items() if now - each.sent_at < NONCE_LIFETIME}
         nonce = self._random.randbytes(RANDOM_BYTES)
         self._sent[nonce] = _SentChallenge(now)

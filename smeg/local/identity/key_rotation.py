@@ -64,8 +64,8 @@ class KeyRotation(Behaviour):
 
     def _is_overlap_cut_short(self) -> bool:
         """Whether the user has ended the overlap early, but this node's certificate still lists the old key."""
-        kept, certified_former = self._committer.stored.former, self._publisher.certified.former
-        return kept is not None and certified_former is not None and kept.until <= self._wall() < certified_former.until
+        saved, certified = self._committer.stored.former, self._publisher.certified.former
+        return saved is not None and certified is not None and saved.until <= self._wall() < certified.until
 
     @method_handles(ROTATE_KEY)
     def rotate_key(self, arguments: RotateKeyRequest) -> Change[Rotated]:
@@ -75,7 +75,7 @@ class KeyRotation(Behaviour):
             return self._end_overlap()
         if stored.planned is not None:
             return Change(response={**self._response(stored.planned), "already": True, "changed": False})
-        if stored.statics:
+        if stored.statics:  # This node's own devices.
             message = f"{len(stored.statics)} devices without smeg-node connect to this node with its current key"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)

@@ -60,7 +60,7 @@ class OwnCertificate(Behaviour):
         return []
 
     def _has_to_wait(self, now: float) -> bool:
-        """A new key restarts the actors of the mesh, which would interrupt pending commands."""
+        """Whether to postpone adopting. A new key restarts the mesh's actors, and would interrupt pending commands."""
         context = self._context
         if self._committer.stored.planned is None:
             return self._committer.is_writing_files

@@ -155,7 +155,7 @@ class OwnProfile(Behaviour):
     def delete_service(self, arguments: DeleteServiceRequest) -> Change[ChangedProfile]:
         name, protocol = arguments["name"], arguments.get("protocol")
         self._check_not_configured(name.lower(), protocol)
-        return self._change(DELETE_SERVICE.name, lambda profile: _without(profile, name, protocol))
+        return self._change(DELETE_SERVICE.name, lambda profile: _without_service(profile, name, protocol))
 
     def _check_not_configured(self, name: str, protocol: str | None) -> None:
         if any(each.name == name and protocol in (None, each.protocol) for each in self._settings.services):
@@ -206,14 +206,14 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
         raise LocalError("alias-taken", message, hint)
 
 
-def _without(profile: NodeProfile, name: str, protocol: str | None) -> NodeProfile:
+def _without_service(profile: NodeProfile, name: str, protocol: str | None) -> NodeProfile:
     removed = {(name.lower(), each) for each in PROTOCOLS if protocol in (None, each)}
-    kept = tuple(service for service in profile.services if service.name_and_protocol not in removed)
-    if kept == profile.services:
+    remaining = tuple(service for service in profile.services if service.name_and_protocol not in removed)
+    if remaining == profile.services:
         announced = ", ".join("/".join(service.name_and_protocol) for service in profile.services) or "none"
         raise LocalError(
             "unknown-service",
             f"this node does not announce a service {name[:40]!r}",
             f"this node announces {announced}",
         )
-    return replace(profile, services=kept)
+    return replace(profile, services=remaining)

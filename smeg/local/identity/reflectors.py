@@ -48,7 +48,7 @@ class ReflectorChoice(Behaviour):
                     self._foreign_until = now + DIAL_DIRECTLY_FOR if self._foreign_endpoints else None
 
     def _is_foreign(self, own: Member) -> bool:
-        """The first record counts as foreign, because it comes from a disk that may be a copy."""
+        """Whether another daemon may have signed this record. The first one counts, because the disk may be a copy."""
         if not self._context.lifecycle.is_member:
             return not self._foreign_hash
         written = self._context.publisher.record
@@ -66,7 +66,7 @@ class ReflectorChoice(Behaviour):
         return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, self._context.publisher.record.counter)]
 
     def _choose(self) -> list[Contact]:
-        """Prefer peers, because a paused daemon can still dial them."""
+        """Pick the reflectors. Peers come first, because a paused daemon can still dial them."""
         members = self._context.directory.members
         monitored = (members[key] for key in self._monitored if key in members)
         eligible = [member for member in monitored if member.record.protocol >= Since.DUPLICATE_CHECK]
