@@ -30,19 +30,21 @@ from smeg.problems.nftables import nft_remedy
 from smeg.replacing import replace
 
 
-def with_devices(mesh: MeshOnHost, clients: Collection[Device]) -> MeshOnHost:
-    def addresses(client: Device) -> list[Network]:
-        found: list[Network] = [host_prefix(overlay_address(mesh.id, client.wireguard))]
-        ipv4 = address_in_file(client)
+def with_devices(mesh: MeshOnHost, devices: Collection[Device]) -> MeshOnHost:
+    """Add the addresses of these devices to `mesh`. Its `foreign_devices` have this host as their backup peer."""
+
+    def addresses(device: Device) -> list[Network]:
+        found: list[Network] = [host_prefix(overlay_address(mesh.id, device.wireguard))]
+        ipv4 = address_in_file(device)
         # Another peer has chosen the address of a device for which this host is the backup peer.
         return [*found, IPv4Network(ipv4)] if ipv4 is not None and IPv4Network(ipv4) in mesh.routed_devices else found
 
-    with_exit = [client for client in clients if client.details and client.details.exit]
+    with_exit = [device for device in devices if device.details and device.details.exit]
     return replace(
         mesh,
-        devices=tuple(each for client in clients if client.details for each in addresses(client)),
-        exit_devices=tuple(each for client in with_exit for each in addresses(client)),
-        foreign_devices=tuple(each for client in with_exit if client.primary_peer for each in addresses(client)),
+        devices=tuple(each for device in devices if device.details for each in addresses(device)),
+        exit_devices=tuple(each for device in with_exit for each in addresses(device)),
+        foreign_devices=tuple(each for device in with_exit if device.primary_peer for each in addresses(device)),
     )
 
 
@@ -51,14 +53,14 @@ def may_use_other_mesh_exit(layout: Layout, mesh: MeshOnHost) -> bool:
     return layout.is_exit and DEFAULT not in mesh.forbidden
 
 
-def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.DeviceServices:
+def device_services(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.DeviceServices:
     """How the devices of `mesh` reach the internet. `problem`: why their DNS queries fail."""
     uses_exit, may_be_exit = layout.ipv4_uses_exit, DEFAULT not in mesh.forbidden
-    interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
-    may_go_direct = not uses_exit or (layout.settings.exit.or_direct and not interface)
+    exit_interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
+    may_go_direct = not uses_exit or (layout.settings.exit.or_direct and not exit_interface)
     is_direct = layout.is_exit and may_be_exit and may_go_direct
     may_forward = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
-    return m.DeviceServices(mesh.id, interface, is_direct, may_be_exit, problem, may_forward)
+    return m.DeviceServices(mesh.id, exit_interface, is_direct, may_be_exit, problem, may_forward)
 
 
 def blocked_problem(layout: Layout) -> Problem | None:
@@ -72,7 +74,7 @@ def blocked_problem(layout: Layout) -> Problem | None:
 
 def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
     """Why the devices cannot reach the internet, and the key of the problem's hint. None if they can."""
-    egress = for_devices(layout, mesh)
+    egress = device_services(layout, mesh)
     is_in_other_mesh = egress.exit_interface not in ("", mesh.interface)
     if mesh.foreign_devices and is_in_other_mesh and not may_use_other_mesh_exit(layout, mesh):
         return "this host is only their spare peer, and uses an exit node in another mesh", "spare"

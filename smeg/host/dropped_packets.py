@@ -86,14 +86,14 @@ class DropMonitor:
             elif passed or now >= last + EXPIRY_SECONDS:
                 self._drops.pop((flow, family), None)
 
-    def problems(self, suspects: ListSuspectChains, now: float) -> Iterator[Problem]:
+    def problems(self, list_suspects: ListSuspectChains, now: float) -> Iterator[Problem]:
         if not self._drops:
             return
         for flow in _FLOWS:
             if families := [family for family in (4, 6) if self._is_persistent(flow, family, now)]:
                 versions = " and ".join(f"IPv{family}" for family in families)
                 message = f"another firewall drops the {versions} {flow.description}"
-                commands = ", ".join(f"`{each}`" for each in suspects(flow.hook, families))
+                commands = ", ".join(f"`{each}`" for each in list_suspects(flow.hook, families))
                 remedy = "suspects" if commands else DEFAULT_REMEDY
                 yield flow.kind.problem(message, remedy, commands=commands, hook=flow.hook)
 

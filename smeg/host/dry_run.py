@@ -15,6 +15,7 @@ class DryRunRulesTable:
         self._targets: Targets | None = None
 
     def block_if_missing(self) -> None:
+        """Deny all connections, unless the table exists."""
         if not self._exists:
             self.enforce((Target((), is_self=True),))
 

@@ -35,11 +35,11 @@ def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> It
     yield from _from_mesh_addresses(layout, into_meshes)
     yield from _from_members(layout)
     forwarding = ForwardingPlan(layout, is_filtered=True)
-    routed_for = {family: forwarding.inside(family) for family in (4, 6)}
+    gateway_lans = {family: forwarding.gateway_lans(family) for family in (4, 6)}
     for sender, expected in product(islice(_senders(layout), MAX_SENDERS), into_meshes):
         packet, family = expected.packet, sender.address.version
-        if family == packet.destination.version and _may_send(sender, expected, layout, routed_for[family]):
-            mark = SHARED_MARK if expected.goal is Goal.SHARE else 0
+        if family == packet.destination.version and _should_enter_mesh(sender, expected, layout, gateway_lans[family]):
+            mark = SHARED_MARK if expected.goal is Goal.SHARED_SUBNET else 0
             yield replace(
                 expected, packet=Packet(packet.destination, packet.port, mark, sender.address, sender.interface)
             )
@@ -87,20 +87,19 @@ def _interface_towards(address: Address, facts: HostFacts) -> str:
     return route.interface if route is not None and not route.is_own else ""
 
 
-def _may_send(sender: _Sender, expected: ExpectedRoute, layout: Layout, routed_for: Collection[str]) -> bool:
-    """Whether such a packet would enter a mesh if there were no foreign rules. `routed_for` are the interfaces for
-    which this host is the gateway."""
-    address, is_routed_for = sender.address, sender.interface in routed_for
+def _should_enter_mesh(sender: _Sender, expected: ExpectedRoute, layout: Layout, gateway_lans: Collection[str]) -> bool:
+    """Whether such a packet would enter a mesh if there were no foreign rules."""
+    address, is_gateway_lan = sender.address, sender.interface in gateway_lans
     if _is_in(address, layout.offered):
         # A subnet that is shared in one direction may only reply to members.
-        if expected.goal is Goal.SHARE:
-            return _is_in(address, layout.initiators)
-        return expected.goal is Goal.MESH or is_routed_for
+        if expected.goal is Goal.SHARED_SUBNET:
+            return _is_in(address, layout.initiating_subnets)
+        return expected.goal is Goal.MESH or is_gateway_lan
     if _is_in(address, NOT_INTERNET):
-        return is_routed_for
+        return is_gateway_lan
     # Public IPv6 addresses use only the main table (`ipv6_rules.py`), and no public address uses an exit node.
     is_in_main = expected.goal is Goal.MESH and OVERLAY_TABLE not in layout.facts.ipv6_tables
-    return is_routed_for and (is_in_main if address.version == 6 else expected.goal is not Goal.EXIT)
+    return is_gateway_lan and (is_in_main if address.version == 6 else expected.goal is not Goal.EXIT)
 
 
 def _is_in(address: Address, networks: Collection[Network]) -> bool:

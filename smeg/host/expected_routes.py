@@ -22,10 +22,10 @@ MAX_NETWORKS = 32
 """The maximum number of shared subnets, and of bridged meshes, that are checked in each mesh."""
 MAX_SAMPLES = 8
 """The maximum number of addresses that are checked in one network."""
-_INTERNET = (ip_address("198.51.100.254"), ip_address("2001:db8:ffff::1"))
+_INTERNET_SAMPLES = (ip_address("198.51.100.254"), ip_address("2001:db8:ffff::1"))
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _LOOPBACK = ip_address("127.0.0.1")
-ALWAYS_CHECKED = tuple(map(ip_network, (*_INTERNET, _LOOPBACK)))
+ALWAYS_CHECKED = tuple(map(ip_network, (*_INTERNET_SAMPLES, _LOOPBACK)))
 _DNS_PORT, SAMPLE_PORT = 53, 443
 
 
@@ -34,7 +34,7 @@ class Goal(Enum):
 
     THIS_HOST = auto()
     MESH = auto()
-    SHARE = auto()
+    SHARED_SUBNET = auto()
     """A shared subnet: into a mesh, unless a network of the host has the same addresses."""
     EXIT = auto()
     """The internet: into a mesh, or to the kill switch's dummy interface while there is no exit node."""
@@ -51,7 +51,7 @@ class ExpectedRoute(Struct, frozen=True):
     """The network of which the packet is a sample."""
 
     @property
-    def later_mark(self) -> int:
+    def reroute_mark(self) -> int:
         """The mark that nftables gives the packet after the kernel has routed it once; 0 if there is none."""
         return EXIT_MARK if self.goal is Goal.EXIT else 0
 
@@ -78,8 +78,9 @@ def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
                 yield ExpectedRoute(f"members, such as {address},", Packet(address, SAMPLE_PORT), Goal.MESH, network)
         for network in mesh.shared[:MAX_NETWORKS]:
             for address in (each for each in _samples(network, facts) if each not in facts.servers):
-                yield ExpectedRoute(f"the shared subnet {network}", Packet(address, SAMPLE_PORT), Goal.SHARE, network)
-    for address in _INTERNET:
+                packet = Packet(address, SAMPLE_PORT)
+                yield ExpectedRoute(f"the shared subnet {network}", packet, Goal.SHARED_SUBNET, network)
+    for address in _INTERNET_SAMPLES:
         if address.version in layout.exit_families and not any(address in each for each in layout.exit_exempt):
             yield ExpectedRoute(f"the internet over IPv{address.version}", Packet(address, SAMPLE_PORT), Goal.EXIT)
     if layout.sends_dns_to_exit and not layout.settings.exit.or_direct:

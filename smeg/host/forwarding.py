@@ -2,8 +2,8 @@
 
 Linux forwards a packet if forwarding is enabled on its input interface. IPv6 has a per-interface setting only since
 Linux 6.17, and before that only a global one. Traffic between members needs only the mesh interfaces. On a subnet
-router or exit node, replies arrive on other interfaces, so forwarding is enabled there too: those are *opened*.
-nftables (`packet_path.py`) forwards only mesh traffic from an opened interface. The global setting is left alone
+router or exit node, replies arrive on other interfaces, so forwarding is enabled there too.
+nftables (`packet_path.py`) forwards only mesh traffic from those interfaces. The global setting is left alone
 wherever possible, so that a tool such as Docker that enables it later gets what it expects.
 
 Source: the kernel's Documentation/networking/ip-sysctl.rst.
@@ -55,21 +55,21 @@ class ForwardingPlan(Struct, frozen=True):
             return mesh.forwards_between_members
         return mesh.device_network is not None and self.is_filtered and self.layout.settings.forwarding is not Mode.NONE
 
-    def beyond(self, mesh: MeshOnHost, family: int) -> bool:
+    def to_other_networks(self, mesh: MeshOnHost, family: int) -> bool:
         """Whether members reach networks outside the meshes through this host."""
         if family == 6:
-            return self._offers_by_command(6) or self._offers_by_configuration
-        return self._offers_by_command(4) and mesh.address is not None
+            return self._routes_by_command(6) or self._routes_by_config
+        return self._routes_by_command(4) and mesh.address is not None
 
-    def _offers_by_command(self, family: int) -> bool:
+    def _routes_by_command(self, family: int) -> bool:
         layout = self.layout
         is_offered = layout.is_exit or any(each.version == family for each in layout.own_subnets)
         return is_offered and self.is_filtered and any(family == 6 or mesh.address for mesh in layout.meshes)
 
     @property
-    def _offers_by_configuration(self) -> bool:
+    def _routes_by_config(self) -> bool:
         layout = self.layout
-        return bool(layout.advertised) or (layout.advertises_default and not layout.is_exit)
+        return bool(layout.configured_subnets) or (layout.advertises_default and not layout.is_exit)
 
     # Interfaces outside the meshes.
 
@@ -78,24 +78,25 @@ class ForwardingPlan(Struct, frozen=True):
         links = self.layout.facts.links
         return [each for each in links if family in (*each.default_routes, *(one.version for one in each.addresses))]
 
-    def opened(self, family: int) -> list[str]:
+    def enabled_interfaces(self, family: int) -> list[str]:
         """The interfaces on which only smegmesh has turned on forwarding."""
-        if not self._opens_outer_links(family):
+        if not self._enables_outer_links(family):
             return []
         if family == 6 and self._ipv6_is_global:
             # A container engine that starts later finds forwarding on, and relies on it.
             return [link.name for link in self.layout.facts.links if not link.is_for_containers]
         return [link.name for link in self.outer_links(family) if not forwards(self._baseline, link.name, family)]
 
-    def inside(self, family: int) -> list[str]:
+    def gateway_lans(self, family: int) -> list[str]:
         """The LAN interfaces for which this host is the gateway, and on which its owner has enabled forwarding."""
-        behind = {link.name for link in self.outer_links(family) if self.layout.is_gateway_for(link)}
-        return [name for name in behind.difference(self.opened(family)) if forwards(self._baseline, name, family)]
+        lans = {link.name for link in self.outer_links(family) if self.layout.is_gateway_for(link)}
+        not_ours = lans.difference(self.enabled_interfaces(family))
+        return [name for name in not_ours if forwards(self._baseline, name, family)]
 
-    def _opens_outer_links(self, family: int) -> bool:
+    def _enables_outer_links(self, family: int) -> bool:
         if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
             return False
-        is_needed = self._offers_by_command(family) or self._devices_need_global(family)
+        is_needed = self._routes_by_command(family) or self._devices_need_global(family)
         return is_needed and self._baseline.get(GLOBAL_FORWARDING[family]) != _ON
 
     def _devices_need_global(self, family: int) -> bool:
@@ -112,39 +113,40 @@ class ForwardingPlan(Struct, frozen=True):
         """Whether `forwarding: host` enables global IPv6 forwarding permanently."""
         meshes = self.layout.meshes
         between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_is_global
-        is_needed = bool(meshes) and (between or self._offers_by_configuration)
+        is_needed = bool(meshes) and (between or self._routes_by_config)
         return is_needed and self.layout.settings.forwarding is Mode.HOST
 
     # Sysctls.
 
     def sysctls(self) -> Sysctls:
-        wanted = dict([*self._reverse_path(), *self._forwarding(4), *self._forwarding(6)])
+        wanted = dict([*self._rp_filter_sysctls(), *self._forwarding(4), *self._forwarding(6)])
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def lasting_sysctls(self) -> frozenset[str]:
-        return frozenset(dict(self._global_ipv6()) if self._is_ipv6_router else ())
+        """The sysctls that stay set when the daemon stops."""
+        return frozenset(dict(self._global_ipv6_sysctls()) if self._is_ipv6_router else ())
 
     def _forwarding(self, family: int) -> Iterator[tuple[str, str]]:
         if family == 6:
             if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
                 return
-            if self._is_ipv6_router or (self._opens_outer_links(6) and self._ipv6_is_global):
-                yield from self._global_ipv6()
+            if self._is_ipv6_router or (self._enables_outer_links(6) and self._ipv6_is_global):
+                yield from self._global_ipv6_sysctls()
                 return
-        meshes = (
-            mesh for mesh in self.layout.meshes if self.between_members(mesh, family) or self.beyond(mesh, family)
-        )
-        for interface in (*(mesh.interface for mesh in meshes), *self.opened(family)):
+        for mesh in self.layout.meshes:
+            if self.between_members(mesh, family) or self.to_other_networks(mesh, family):
+                yield forwarding_sysctl(mesh.interface, family), _ON
+        for interface in self.enabled_interfaces(family):
             yield forwarding_sysctl(interface, family), _ON
 
-    def _global_ipv6(self) -> Iterator[tuple[str, str]]:
-        """A host that forwards ignores router advertisements by default, and would lose a default route from one."""
+    def _global_ipv6_sysctls(self) -> Iterator[tuple[str, str]]:
+        """Enable global forwarding. Set `accept_ra` to 2 first, or the host would lose its advertised default route."""
         accepting = (name for name, value in self._baseline.items() if name.endswith("/accept_ra") and value == _ON)
         yield from ((name, _ACCEPT_RA_AS_ROUTER) for name in accepting)
         yield GLOBAL_FORWARDING[6], _ON
 
-    def _reverse_path(self) -> Iterator[tuple[str, str]]:
-        """A strict `rp_filter` drops a packet unless the route to its sender leads back by the same interface."""
+    def _rp_filter_sysctls(self) -> Iterator[tuple[str, str]]:
+        """Adapt a strict `rp_filter`, which drops a packet unless the route back leaves by the same interface."""
         for mesh in self.layout.meshes:
             has_foreign_sources = mesh.shared or self.layout.has_kill_switch
             if mesh.address is not None and has_foreign_sources and self._is_strict(mesh.interface):
@@ -165,20 +167,20 @@ class ForwardingPlan(Struct, frozen=True):
         layout = self.layout
         only_shares = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
         for mesh, family in ((mesh, family) for mesh in layout.meshes for family in (4, 6)):
-            between, beyond = self.between_members(mesh, family), self.beyond(mesh, family)
+            between, outward = self.between_members(mesh, family), self.to_other_networks(mesh, family)
             # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
-            beyond = beyond or (between and bool(mesh.exit_devices) and family in layout.exit_families)
-            gets_queries = (layout.is_exit and beyond) or (family == 6 and bool(mesh.devices) and self.is_filtered)
-            if between or beyond or gets_queries:
+            outward = outward or (between and bool(mesh.exit_devices) and family in layout.exit_families)
+            serves_dns = (layout.is_exit and outward) or (family == 6 and bool(mesh.devices) and self.is_filtered)
+            if between or outward or serves_dns:
                 own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.device_network)
                 routed = (each for each in (*own, *mesh.bridged, *mesh.shared) if each is not None)
                 yield Opening(
                     mesh.interface,
                     family,
                     between,
-                    beyond,
-                    behind=tuple(each for each in layout.initiators if each.version == family) if beyond else (),
+                    outward,
+                    behind=tuple(each for each in layout.initiating_subnets if outward and each.version == family),
                     routed=tuple(each for each in routed if each.version == family),
-                    dns_port=DNS_PORT if gets_queries else 0,
+                    dns_port=DNS_PORT if serves_dns else 0,
                     guarded=tuple(each for each in layout.offered if each.version == family and only_shares),
                 )

@@ -92,12 +92,12 @@ def _unmarked_table_rules(
             rules.add(RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, destination_port=port))
     prefixes = tuple(advertised)
     sources = {_source_prefix(address, prefixes) for address in outside}
-    offered = {source for source in sources if any(source.subnet_of(prefix) for prefix in prefixes)}
-    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _aggregate(sources - offered)}
+    routed = {source for source in sources if any(source.subnet_of(prefix) for prefix in prefixes)}
+    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _aggregate(sources - routed)}
     # Members accept packets from these addresses, and may have sent the request through a mesh. So only default routes,
     # such as that of an exit, are skipped.
-    skipping |= {RoutingRule(ADVERTISED_RULE, source=source, goto=END_RULE) for source in _aggregate(offered)}
-    if offered:
+    skipping |= {RoutingRule(ADVERTISED_RULE, source=source, goto=END_RULE) for source in _aggregate(routed)}
+    if routed:
         rules.add(RoutingRule(NON_DEFAULT_RULE, UNMARKED_TABLE, suppress=0, unmarked=True))
     return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
 

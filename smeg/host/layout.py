@@ -92,23 +92,23 @@ class Layout(Struct, frozen=True, dict=True):
         return [*(share.network for share in self.settings.shared.ipv4), *self.settings.shared.ipv6]
 
     @cached_property
-    def advertised(self) -> list[Network]:
+    def configured_subnets(self) -> list[Network]:
         """The subnets in the configuration key `advertise`."""
         return sorted(self.settings.routes.behind - {DEFAULT, *self.settings.shared.ipv6})
 
     @cached_property
     def offered(self) -> list[Network]:
         """All subnets for which this host is a subnet router."""
-        return [*self.own_subnets, *self.advertised]
+        return [*self.own_subnets, *self.configured_subnets]
 
     @cached_property
-    def both_ways(self) -> list[Network]:
+    def two_way_subnets(self) -> list[Network]:
         return [each for each in self.own_subnets if each in self.settings.shared.both_ways]
 
     @cached_property
-    def initiators(self) -> list[Network]:
+    def initiating_subnets(self) -> list[Network]:
         """The subnets whose machines may initiate connections to members, without source NAT."""
-        return [*self.both_ways, *self.advertised]
+        return [*self.two_way_subnets, *self.configured_subnets]
 
     @cached_property
     def masqueraded(self) -> list[Network]:
@@ -180,7 +180,7 @@ class Layout(Struct, frozen=True, dict=True):
         return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The elements of the nftables address sets, by set name."""
+        """The elements of the nftables address sets, by the names that the rules in `packet_path.py` use."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {
@@ -197,8 +197,8 @@ class Layout(Struct, frozen=True, dict=True):
             "near": self.exit_exempt,
             "direct_dns": self.direct_dns,
             "offered": self.offered,
-            "invited": self.initiators,
-            "both_ways": self.both_ways,
+            "invited": self.initiating_subnets,
+            "both_ways": self.two_way_subnets,
             "translated": self.masqueraded,
             "closed_to_users": self.closed_to_users,
         }

@@ -5,8 +5,7 @@ encapsulate its own packets endlessly. So WireGuard's packets get a tag, which s
 tagged packets are dropped on their way into a mesh.
 
 The firewall mark cannot be that tag, because ordinary replies get the same mark while an exit node is in use. So the
-tag is the packet's priority. An overlay in userspace loses any tag: `smeg/paths/member_endpoints.py` avoids those
-overlays.
+tag is the packet's priority. Userspace overlays lose any tag, so `smeg/paths/member_endpoints.py` avoids them.
 """
 
 from __future__ import annotations

@@ -41,8 +41,8 @@ class _Mesh(Struct):
     members: Members
     exits: tuple[NodeKey, ...] = ()
     """The exit nodes in use in this mesh."""
-    awaited: frozenset[type[Message]] = _ALL_INPUTS
-    clients: tuple[Device, ...] = ()
+    missing_inputs: frozenset[type[Message]] = _ALL_INPUTS
+    devices: tuple[Device, ...] = ()
     routes: m.RoutesChanged | None = None
     name: str = ""
     """Empty until the mesh has started."""
@@ -101,25 +101,25 @@ class HostMeshes:
         return self._meshes[mesh]
 
     def _update(self, mesh: _Mesh, message: Message) -> None:
-        mesh.awaited -= {type(message)}
+        mesh.missing_inputs -= {type(message)}
         match message:
             case m.InterfaceReady():
                 mesh.on_host = replace(mesh.on_host, interface=message.interface)
                 self.interfaces |= {message.interface, message.former_interface} - {""}
             case m.RoutesChanged():
                 mesh.routes = message
-                mesh.on_host = _with_phones(_with_routes(mesh.on_host, message), mesh.clients, message)
+                mesh.on_host = _with_device_networks(_with_routes(mesh.on_host, message), mesh.devices, message)
                 mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
             case m.DevicesServed():
-                mesh.clients = message.clients
+                mesh.devices = message.clients
                 standby = (host_prefix(overlay_address(message.mesh, key)) for key in message.standby)
                 mesh.on_host = replace(mesh.on_host, standby=frozenset(standby))
-                mesh.on_host = _with_phones(mesh.on_host, mesh.clients, mesh.routes)
+                mesh.on_host = _with_device_networks(mesh.on_host, mesh.devices, mesh.routes)
             case m.ForwardingNeeded():
                 forwards, bridges = message.between_members, message.bridges
                 mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
-        if isinstance(message, m.RoutesChanged | m.DevicesServed) and (mesh.clients or mesh.on_host.devices):
-            mesh.on_host = with_devices(mesh.on_host, mesh.clients)
+        if isinstance(message, m.RoutesChanged | m.DevicesServed) and (mesh.devices or mesh.on_host.devices):
+            mesh.on_host = with_devices(mesh.on_host, mesh.devices)
 
     def _update_kill_switch(self) -> None:
         is_wanted = self.has_kill_switch or self.settings.exit.use is True or self._has_exit()
@@ -130,7 +130,7 @@ class HostMeshes:
 
     def on_host(self) -> tuple[MeshOnHost, ...]:
         """The meshes that have an interface."""
-        found = (_with_exits(mesh) for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
+        found = (_with_exit_version(mesh) for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
         return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
 
     def tunnel_packets(self) -> TunnelPackets:
@@ -145,7 +145,7 @@ class HostMeshes:
 
     def has_inputs_for(self, interfaces: Collection[str]) -> bool:
         """Whether every message type in `_ALL_INPUTS` has arrived for each of these interfaces."""
-        incomplete = {mesh.on_host.interface for mesh in self._meshes.values() if mesh.awaited}
+        incomplete = {mesh.on_host.interface for mesh in self._meshes.values() if mesh.missing_inputs}
         return set(interfaces) <= self.interfaces - incomplete
 
     def awaits_exit(self) -> bool:
@@ -183,7 +183,7 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
         return []  # An endpoint is a host name, whose address is unknown here.
 
 
-def _with_exits(mesh: _Mesh) -> MeshOnHost:
+def _with_exit_version(mesh: _Mesh) -> MeshOnHost:
     exits = (mesh.members[key] for key in mesh.exits if key in mesh.members)
     if mesh.on_host.exit_devices and any(each.record.protocol < Since.DEVICE_NUMBERS for each in exits):
         return replace(mesh.on_host, has_legacy_exit=True)
@@ -193,7 +193,7 @@ def _with_exits(mesh: _Mesh) -> MeshOnHost:
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     networks = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
     fallback_dns = host_prefix(ANY_DNS_SERVER[1])
-    bridged = {_mesh_of(route.prefix) for route in routing.routes if route.overlay} - {mesh.overlay}
+    bridged = {_mesh_prefix_of(route.prefix) for route in routing.routes if route.overlay} - {mesh.overlay}
     return replace(
         mesh,
         address=routing.address,
@@ -206,11 +206,11 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     )
 
 
-def _with_phones(mesh: MeshOnHost, clients: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
-    """Set the IPv4 networks of the static clients (plain WireGuard configurations, such as phones)."""
-    if not clients:
+def _with_device_networks(mesh: MeshOnHost, devices: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
+    """Set the IPv4 networks of the devices (plain WireGuard clients, such as phones)."""
+    if not devices:
         return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
-    has_legacy_config = any(client.details is None for client in clients)
+    has_legacy_config = any(client.details is None for client in devices)
     if has_legacy_config or mesh.address is None:
         mesh = replace(mesh, device_network=ipv4.exported_device_network(mesh.id))
     else:
@@ -221,5 +221,5 @@ def _with_phones(mesh: MeshOnHost, clients: Collection[Device], routing: m.Route
     return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.legacy_ipv4)
 
 
-def _mesh_of(part: IPv6Network) -> IPv6Network:
+def _mesh_prefix_of(part: IPv6Network) -> IPv6Network:
     return part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen))

@@ -56,7 +56,7 @@ def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) ->
         if _is_as_expected(expected, routed, facts):
             working.append(expected)
         elif _is_set_up(expected, facts):
-            found.append(_problem(expected, packet, routed, facts))
+            found.append(_mismatch_problem(expected, packet, routed, facts))
     found += _source_problems(layout, working, look_up)
     by_hint: dict[str, Problem] = {}
     for problem in (*filter(None, found), *_tunnel_problems(facts, tunnels, look_up)):
@@ -94,19 +94,19 @@ def _route_of(expected: ExpectedRoute, look_up: LookUp) -> tuple[Packet, RouteLo
     """The packet with its final mark and source, and the result of its last route lookup."""
     packet = expected.packet
     routed = look_up(packet)
-    if routed.kind == "unicast" and expected.later_mark:
-        packet = replace(packet, mark=expected.later_mark, source=routed.source)
+    if routed.kind == "unicast" and expected.reroute_mark:
+        packet = replace(packet, mark=expected.reroute_mark, source=routed.source)
         routed = look_up(packet)
     return packet, routed
 
 
-def _problem(expected: ExpectedRoute, packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem | None:
+def _mismatch_problem(expected: ExpectedRoute, packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem | None:
     symptom = f"packets for {expected.subject} {_describe_result(routed)}"
     if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _matching_rules(packet, facts)):
         message = f"{symptom}, because no routing rule leads to the local table"
         return MISROUTED.problem(message, "local", family=packet.destination.version)
     culprit = _find_culprit(packet, routed, facts)
-    if expected.goal is Goal.SHARE and _is_own_network(packet, routed, culprit, facts):
+    if expected.goal is Goal.SHARED_SUBNET and _is_own_network(packet, routed, culprit, facts):
         link = next((each for each in facts.links if each.name == routed.interface), None)
         # It is normal for a host to be in the shared subnet itself, or in a LAN with the same addresses.
         is_surprising = link is None or link.is_tunnel or link.is_for_containers
@@ -139,8 +139,8 @@ def _source_problem(culprit: _Culprit, result: str, samples: Sequence[ExpectedRo
     subjects = {each.network: each.subject for each in samples}
     symptom = f"packets from {sender} for {' and for '.join(islice(subjects.values(), _MAX_SUBJECTS))} {result}"
     is_refused = route is None or route.kind != "unicast"
-    is_inside = all(each.packet.iif and each.goal is not Goal.OWN_NETWORK for each in samples)
-    kind = REFUSED_BY_SOURCE if is_refused and is_inside else MISROUTED_BY_SOURCE
+    is_forwarded = all(each.packet.iif and each.goal is not Goal.OWN_NETWORK for each in samples)
+    kind = REFUSED_BY_SOURCE if is_refused and is_forwarded else MISROUTED_BY_SOURCE
     if route is None or None in subjects or not route.is_default_like or route.table == MAIN_TABLE:
         return _blame(kind, symptom, packet, culprit)
     # The rule may be needed, as for a second uplink. So suggest `throw` routes, which continue with the next rule.
@@ -178,7 +178,7 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
     lookups = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
     others = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
     blocked = {
-        name: found for name, found in others.items() if not any(_egresses(one, facts) for one in found.values())
+        name: found for name, found in others.items() if not any(_leaves_host(one, facts) for one in found.values())
     }
     for name, found in blocked.items():
         for packet, routed in found.items():
@@ -190,7 +190,7 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
 
-def _egresses(routed: RouteLookup, facts: HostFacts) -> bool:
+def _leaves_host(routed: RouteLookup, facts: HostFacts) -> bool:
     return routed.interface not in ("", SINK_INTERFACE, *facts.mesh_indexes)
 
 

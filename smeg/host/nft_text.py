@@ -1,8 +1,7 @@
 """Renders tables, chains and sets in nftables syntax.
 
 Every table has to load with the oldest nftables and Linux in `docs/guides/install.md`, and without the names in
-`/etc/protocols` and `/etc/services`, which a minimal system lacks. `tests/edges/firewalls/test_every_table.py` loads
-each kind.
+`/etc/protocols` and `/etc/services`, which a minimal system lacks. `test_every_table.py` loads each kind.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ MESHES = '"smeg-*"'
 MIDSTREAM = "tcp flags & (syn | rst) == 0"
 """Matches TCP packets that neither open nor reset a connection."""
 FAMILIES = {4: "ip", 6: "ip6"}
-_SET = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
+_SET_REFERENCE = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
 _COUNTER = re.compile(r"counter name (\w+)")
 _UPDATED_SET = re.compile(r"update @(\w+([46])) ")
 RECENT_SECONDS, MAX_RECENT = 3600, 2048
@@ -72,7 +71,7 @@ def changed_elements(table: str, before: Filter, after: Filter) -> str:
 
 
 def _large_set(name: str, elements: Collection[str]) -> str:
-    """With a size, the kernel need not pause to grow the set. When a set outgrows it, the table is replaced."""
+    """Declare a set with a size, so the kernel need not pause to grow it. An outgrown set needs a new table."""
     size = 2 * len(elements) + 16
     kind = "ipv4_addr" if name.endswith("4") else "ipv6_addr"
     return f"  set {name} {{ type {kind}; size {size}; elements = {{ {', '.join(sorted(elements))} }}; }}\n"
@@ -114,7 +113,7 @@ class DualStackTable:
         return "".join([*self._sets.values(), *recent, *counters, chains])
 
     def _for_each_family(self, rule: str) -> Iterator[str]:
-        references = _SET.findall(rule)
+        references = _SET_REFERENCE.findall(rule)
         if not references:
             yield rule
             return
@@ -125,13 +124,13 @@ class DualStackTable:
     def _for_family(self, rule: str, family: int) -> str:
         def lookup(found: re.Match[str]) -> str:
             field, negated, name = found.groups("")
-            self._define(name, family)
+            self._declare_set(name, family)
             header = "" if field == "iifname" else f"{FAMILIES[family]} "
             return f"{header}{field} {negated}@{name}{family}"
 
-        return f"{only(family)} {_SET.sub(lookup, rule)}"
+        return f"{only(family)} {_SET_REFERENCE.sub(lookup, rule)}"
 
-    def _define(self, name: str, family: int) -> None:
+    def _declare_set(self, name: str, family: int) -> None:
         kind = "ifname" if name in self._interfaces else f"ipv{family}_addr; flags interval"
         elements = ", ".join(self._elements(name, family))
         listed = f" elements = {{ {elements} }};" if elements else ""

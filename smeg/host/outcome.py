@@ -13,7 +13,7 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.errors import Problem
-from smeg.host.devices import blocked_problem, device_dns_problem, for_devices
+from smeg.host.devices import blocked_problem, device_dns_problem, device_services
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
 from smeg.host.rule_conflicts import rule_problems
@@ -133,13 +133,13 @@ class Outcome(Struct, frozen=True, dict=True):
 
     def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
-        beyond = forwarding.beyond(mesh, family)
-        if not beyond and not forwarding.between_members(mesh, family):
+        outward = forwarding.to_other_networks(mesh, family)
+        if not outward and not forwarding.between_members(mesh, family):
             return None
-        outer = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.opened(4)
-        if all(forwards(self.applied.sysctls, name, family) for name in (mesh.interface, *(outer if beyond else ()))):
+        outer = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.enabled_interfaces(4)
+        if all(forwards(self.applied.sysctls, name, family) for name in (mesh.interface, *(outer if outward else ()))):
             return None
-        between = "its networks and the mesh" if beyond else f"members that reach each other through {mesh.interface}"
+        between = "its networks and the mesh" if outward else f"members that reach each other through {mesh.interface}"
         message = f"this host does not forward IPv{family} packets between {between}"
         return NO_FORWARDING.problem(message, "ipv4" if family == 4 else DEFAULT_REMEDY)
 
@@ -151,7 +151,7 @@ class Outcome(Struct, frozen=True, dict=True):
         # The DNS actor runs only for an exit node or devices. Otherwise its last problem is stale.
         dns_problem = self.dns_problem if layout.is_exit or layout.devices else None
         problem = device_dns_problem(error) if error else dns_problem
-        return [for_devices(layout, mesh, problem) for mesh in layout.meshes]
+        return [device_services(layout, mesh, problem) for mesh in layout.meshes]
 
     @cached_property
     def devices_blocked(self) -> Problem | None:
@@ -185,8 +185,8 @@ class Outcome(Struct, frozen=True, dict=True):
         """Each offer with its problem, if any. Skips offers that wait for the mesh's IPv4 address or the DNS server."""
         layout, error = self.layout, self.applied.table_error
         nat_problem = _nat_problem(error) if error else None
-        ipv6_fault = self._fault(mesh, 6)
-        ipv4_fault = nat_problem or self.plan.clashes.get(mesh.interface) or self._fault(mesh, 4)
+        ipv6_fault = self._forwarding_fault(mesh, 6)
+        ipv4_fault = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_fault(mesh, 4)
         for network in layout.settings.routes.behind - {DEFAULT}:
             yield network, (nat_problem if network in layout.own_subnets else None) or ipv6_fault
         published = {share.network for share in mesh.shares}
@@ -201,13 +201,13 @@ class Outcome(Struct, frozen=True, dict=True):
         elif layout.advertises_default:
             yield DEFAULT, ipv6_fault
 
-    def _fault(self, mesh: MeshOnHost, family: int) -> Problem | None:
-        """Why forwarding fails. An unmanaged firewall does not count, as its accept rules may not be understood."""
+    def _forwarding_fault(self, mesh: MeshOnHost, family: int) -> Problem | None:
+        """Why forwarding fails. A firewall that smegmesh does not manage is ignored, as its rules may be misread."""
         if family == 4 and self.applied.routing_problems:
             return self.applied.routing_problems[0]
-        closed = self.applied.closed.items() if self.layout.settings.opens_firewalls else ()
+        blocked = self.applied.closed.items() if self.layout.settings.opens_firewalls else ()
         own = (
-            problem for opening, problem in closed if (opening.interface, opening.family) == (mesh.interface, family)
+            problem for opening, problem in blocked if (opening.interface, opening.family) == (mesh.interface, family)
         )
         return self._forwarding_problem(mesh, family) or next(own, None)
 

@@ -1,4 +1,4 @@
-"""Identifies smegmesh's own ICMPv6 echo requests, which the access rules of a mesh always allow."""
+"""Defines how to recognise smegmesh's own ICMPv6 echo requests, which the access rules (ACL) always allow."""
 
 SELF_TEST_PREFIX = b"smeg"
 """The payload prefix with which `smeg-cli up` and `doctor` test a tunnel."""

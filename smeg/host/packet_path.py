@@ -63,7 +63,7 @@ _GO_DIRECT = f"meta mark set {_DIRECT} accept"
 _STAY_DIRECT = f"ct mark set {_DIRECT} {_GO_DIRECT}"
 _FROM_MESH, _TO_MESH = f"iifname {MESHES}", f"oifname {MESHES}"
 _FROM_OUTSIDE = f'iifname != {MESHES} iifname != "lo"'
-_SENT = 'oifname != "lo"'
+_NOT_LOOPBACK = 'oifname != "lo"'
 _REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _QUERY = f"{_TCP_OR_UDP} th dport 53"
@@ -79,14 +79,14 @@ def packet_path(layout: Layout) -> str:
     forwarding = ForwardingPlan(layout, is_filtered=True)
     containers = [link.name for link in layout.facts.links if link.is_for_containers]
     interfaces = {
-        "opened": {family: forwarding.opened(family) for family in (4, 6)},
-        "inside": {family: forwarding.inside(family) for family in (4, 6)},
+        "opened": {family: forwarding.enabled_interfaces(family) for family in (4, 6)},
+        "inside": {family: forwarding.gateway_lans(family) for family in (4, 6)},
         "containers": {4: containers, 6: containers},
     }
     table = DualStackTable(layout.networks(), interfaces)
     steps = (
         _guard_addresses, _remember_requests, mapped_subnet_chains, _redirect_queries, _redirect_containers,
-        _mark_arriving, _mark_own, _filter, _translate_sources, _kill_switch, loop_chains, _count,
+        _mark_arriving, _mark_own, _filter, _translate_sources, _kill_switch, loop_chains, _count_traffic,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
@@ -97,9 +97,8 @@ def packet_path(layout: Layout) -> str:
 
 
 def _guard_addresses(layout: Layout) -> Chains:
-    """Linux accepts a packet for any of its addresses on every interface. So a neighbour could reach a service that
-    listens only on a mesh address, and so could a member of another mesh. A neighbour could also claim to be in a
-    network that is shared in both directions."""
+    """Keep LAN hosts and members of other meshes away from the mesh addresses, which Linux accepts on any interface.
+    Also drop packets that forge a source in a subnet that is shared in both directions."""
     forged = f"{_FROM_OUTSIDE} saddr @both_ways fib saddr . iif oif missing"
     rules = [
         f"daddr @own {_FROM_OUTSIDE} saddr != @invited iifname != @containers drop",
@@ -146,6 +145,7 @@ def _remember_requests(layout: Layout) -> Chains:
 
 
 def _redirect_queries(layout: Layout) -> Chains:
+    """Redirect the DNS queries of devices and exit users to the daemon, and this host's to its exit node."""
     to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}"
     rules = [f"{only(6)} saddr @devices daddr @own {to_daemon}"]
     if layout.is_exit:
@@ -167,7 +167,8 @@ def _redirect_queries(layout: Layout) -> Chains:
     if any(mesh.has_dns_fallback for mesh in layout.meshes):
         servers.append("daddr != @meshes daddr != @shared" + ("" if layout.sends_dns_to_exit else " daddr != @near"))
     queries = [f"{each} daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}" for each in servers]
-    for name, hook, which in (("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _SENT)):
+    chains = ("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _NOT_LOOPBACK)
+    for name, hook, which in chains:
         yield name, hook, [
             f"{only(each.version)} {query} {which} dnat {FAMILIES[each.version]} to {each}"
             for query in queries for each in ANY_DNS_SERVER
@@ -189,7 +190,7 @@ def _redirect_containers(layout: Layout) -> Chains:
 
 
 def _mark_arriving(layout: Layout) -> Chains:
-    """An unmarked packet uses the exit node if there is one, and never a route to a shared IPv4 subnet."""
+    """Mark arriving packets. An unmarked one uses the exit node, if any, and never a route to a shared IPv4 subnet."""
     rules = [
         f"daddr @shared {_REPLY} ct mark {_DIRECT} {_GO_DIRECT}",
         f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark set {_SHARED}",
@@ -316,13 +317,13 @@ def _reject_forbidden(mesh: MeshOnHost, layout: Layout) -> Iterator[str]:
     if mesh.forbidden:
         arriving = f'iifname "{mesh.interface}"'
         yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} accept" for each in allowed)
-        closed = (each for each in mesh.forbidden if each.prefixlen)
-        yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} reject" for each in closed)
+        forbidden = (each for each in mesh.forbidden if each.prefixlen)
+        yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} reject" for each in forbidden)
         yield f"{arriving} reject" if DEFAULT in mesh.forbidden else ""
 
 
 def _translate_sources(layout: Layout) -> Chains:
-    """A member accepts packets only from the addresses that it knows to be behind this host."""
+    """Apply source NAT, because a member accepts only the addresses that it knows to be behind this host."""
     rules = [
         f"{_TO_MESH} meta mark != {_DIRECT} ct mark set {_EXIT}",
         # A device's packets may reach an exit node through its backup peer. The exit node expects them from there.
@@ -333,7 +334,7 @@ def _translate_sources(layout: Layout) -> Chains:
     as_mapped = (
         f'oifname "{mesh.interface}" iifname != {MESHES} snat ip prefix to ip saddr map {{ {share.network} : {to} }}'
         for mesh, share, to in layout.mapped_subnets()
-        if share.translated and share.network in layout.both_ways
+        if share.translated and share.network in layout.two_way_subnets
     )
     rules = [
         *as_mapped,
@@ -355,15 +356,15 @@ def _skip_device_nat(mesh: MeshOnHost) -> str:
 
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
     """Masquerade devices only towards nodes of release 1.2, and clients from `export --static` always."""
-    passing = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
+    within_mesh = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
     routed_devices, needs_nat = (
         ", ".join(map(str, collapsed(each, 4))) for each in (mesh.routed_devices, mesh.needs_nat)
     )
     if routed_devices and needs_nat:
-        yield f"ip saddr {{ {routed_devices} }} ip daddr {{ {needs_nat} }} {passing} masquerade"
+        yield f"ip saddr {{ {routed_devices} }} ip daddr {{ {needs_nat} }} {within_mesh} masquerade"
     if routed_devices:
-        yield f"ip saddr {{ {routed_devices} }} {passing} accept"
-    yield f"ip saddr {mesh.device_network} {passing} masquerade"
+        yield f"ip saddr {{ {routed_devices} }} {within_mesh} accept"
+    yield f"ip saddr {mesh.device_network} {within_mesh} masquerade"
 
 
 def _kill_switch(layout: Layout) -> Chains:
@@ -384,7 +385,7 @@ def _kill_switch(layout: Layout) -> Chains:
     yield KILL_SWITCH_CHAIN, "filter hook postrouting priority srcnat + 100", rules
 
 
-def _count(layout: Layout) -> Chains:
+def _count_traffic(layout: Layout) -> Chains:
     for hook in ("input", "output") if layout.meshes else ():
         yield from dropped_packets.counting_chains(hook)
     if any(ForwardingPlan(layout, is_filtered=True).openings()):

@@ -44,11 +44,12 @@ def plan_host(
     usable, clashes = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, has_kill_switch)
     forwarding = ForwardingPlan(layout, is_filtered)
+    # An owned table (nftables `flags owner`) survives a reload of the host's firewall.
     needs_owned_copy = has_kill_switch or has_rules or layout.is_exit or bool(layout.own_subnets or layout.exit_devices)
-    is_needed = has_kill_switch or settings.answers_containers or bool(usable or facts.mesh_addresses)
+    needs_table = has_kill_switch or settings.answers_containers or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
         has_kill_switch=has_kill_switch,
-        packet_path=Filter(packet_path(layout), has_owned_copy=needs_owned_copy) if is_needed else None,
+        packet_path=Filter(packet_path(layout), has_owned_copy=needs_owned_copy) if needs_table else None,
         at_boot=_boot_table(layout),
         addresses={mesh.interface: mesh.address.ip for mesh in usable if mesh.address is not None},
         routes=frozenset([*_ipv4_routes(layout), *_kill_switch_routes(layout)]),
@@ -73,8 +74,8 @@ def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
     interface_of: dict[Network, str] = {}
     for mesh in layout.meshes:
         yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in _own_networks(mesh))
-        exit_ = [_EVERYTHING[4]] if mesh.has_ipv4_exit and layout.ipv4_uses_exit else []
-        ipv4 = (each for each in (*exit_, *mesh.shared) if each.version == 4)
+        default_route = [_EVERYTHING[4]] if mesh.has_ipv4_exit and layout.ipv4_uses_exit else []
+        ipv4 = (each for each in (*default_route, *mesh.shared) if each.version == 4)
         # If two meshes have the same network, the first mesh wins.
         interface_of = dict.fromkeys(ipv4, mesh.interface) | interface_of
     yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in interface_of.items())

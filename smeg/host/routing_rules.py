@@ -4,7 +4,7 @@
 |---|---|---|
 | just before a foreign rule | `_preempting_rules` | while that rule captures all traffic, as a full-tunnel VPN does |
 | 79 to 89 | `_exit_rules` | while internet traffic has to use an exit node (kill switch) |
-| 21240 to 21242, 32770 | `_share_rules` | while other members share subnets |
+| 21240 to 21242, 32770 | `_shared_subnet_rules` | while other members share subnets |
 | 21244 | `_device_rules` | on a host with devices (phones) and several meshes |
 | 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
@@ -38,15 +38,14 @@ from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 EXIT_RULES = range(79, 90)
-"""The priorities of the rules that exist while an exit is used."""
-_LOCAL, _MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:8]
+"""The priorities of the rules that exist while an exit node is used."""
+_LOCAL, _MARKED, _EXEMPT, _DNS, _LAN, _INTERNET, _BOUND_DNS, _REFUSED = EXIT_RULES[:8]
 _END = EXIT_RULES[-1]
 _SHADOWED, _OWN_ROUTES, _SHARED = range(21240, 21243)
 PREEMPTING_PRIORITIES = 3
 """How many priorities `_preempting_rules` needs before the foreign rule."""
 _DEVICES = 21244
-_LAST = 32770
-"""This priority comes after that of the main table."""
+_AFTER_MAIN = 32770
 _ICMP = 1
 _DHCP_PORTS = {4: (68, 67), 6: (546, 547)}
 _GOSSIP_CLASS = GOSSIP_DSCP << 2
@@ -69,7 +68,7 @@ def _all_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
     for family in (4, 6):
         rules = [
             *_exit_rules(layout, family, gossip_ports),
-            *_share_rules(layout, family),
+            *_shared_subnet_rules(layout, family),
             *_preempting_rules(layout, family),
         ]
         yield from (replace(rule, family=family) for rule in rules)
@@ -101,20 +100,20 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
         yield replace(exempt, destination=str(network), destination_port=53)
 
     if layout.sends_dns_to_exit:
-        yield RoutingRule(_QUERIES, UNMARKED_TABLE, destination_port=53)
+        yield RoutingRule(_DNS, UNMARKED_TABLE, destination_port=53)
     for network in collapsed(layout.public_links, family) if family == 4 else ():
         # A strict `rp_filter` checks ARP requests, too. No rule can name ARP, so the other protocols are named.
         yield from (
-            RoutingRule(_QUERIES, UNMARKED_TABLE, destination=str(network), protocol=each) for each in (TCP, UDP, _ICMP)
+            RoutingRule(_DNS, UNMARKED_TABLE, destination=str(network), protocol=each) for each in (TCP, UDP, _ICMP)
         )
-        yield RoutingRule(_NEAR, goto=_END, destination=str(network))
-    yield from (RoutingRule(_NEAR, goto=_END, destination=str(each)) for each in collapsed(layout.exit_exempt, family))
+        yield RoutingRule(_LAN, goto=_END, destination=str(network))
+    yield from (RoutingRule(_LAN, goto=_END, destination=str(each)) for each in collapsed(layout.exit_exempt, family))
 
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
     if family == 6 and not layout.settings.exit.or_direct:
         # A socket that is bound to an interface skips the routes through all others. systemd-resolved binds its
         # sockets, and nftables sends their queries to the exit node.
-        yield RoutingRule(_BOUND_QUERIES, goto=_END, destination_port=53)
+        yield RoutingRule(_BOUND_DNS, goto=_END, destination_port=53)
         yield RoutingRule(_REFUSED, refuses=True)
     yield RoutingRule(_END)
 
@@ -129,7 +128,7 @@ def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
             yield from (RoutingRule(_DEVICES, own_table(index), source=each) for each in addresses)
 
 
-def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
+def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     """Route to other members' shared subnets. The host's own routes win, except very wide ones such as the default.
 
     Packets from the host's addresses outside the meshes skip the shared subnets, so replies leave by the request's
@@ -146,7 +145,7 @@ def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
         sources = ["0.0.0.0", *(mesh.address.ip for mesh in layout.meshes if mesh.address is not None)]
         selectors += [RoutingRule(0, source=f"{source}/32", mark=0) for source in sources]
         # On a host without a default route, `rp_filter` needs this to find the way back.
-        yield RoutingRule(_LAST, UNMARKED_TABLE, suppress=0, unmarked=True)
+        yield RoutingRule(_AFTER_MAIN, UNMARKED_TABLE, suppress=0, unmarked=True)
     for selector in selectors:
         suppress = MIN_PREFIX_LENGTH - 1 if family == 4 else 0
         yield replace(selector, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=suppress)
@@ -165,7 +164,7 @@ def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     yield from (RoutingRule(to_main, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
     if vpn_priority > INTERFACE_RULES.stop:
         return
-    rules = [rule for rule in _share_rules(layout, family) if rule.priority != _LAST]
+    rules = [rule for rule in _shared_subnet_rules(layout, family) if rule.priority != _AFTER_MAIN]
     if family == 6:
         yield from (replace(rule, priority=first) for rule in (*_device_rules(layout), *own_address_rules(layout)))
         yield from (RoutingRule(to_main, OVERLAY_TABLE, destination=str(each)) for each in meshes if shared)

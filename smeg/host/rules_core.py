@@ -39,8 +39,7 @@ from smeg.rules.signed_rules import SignedRules, rules_of
 from smeg.schedule import Schedule, Scheduled
 
 PAUSE_AFTER_UPDATE = 5.0
-"""Rate limit for membership changes: the pause after an update, as a multiple of its duration. Changes of the signed
-settings do not wait."""
+"""The pause after an update, as a multiple of its duration. It delays membership changes, but not new rules."""
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 DryRunTables = Callable[[str], DryRunRulesTable]
@@ -58,15 +57,15 @@ class _Mesh(Struct):
     interface: str | None = None
     """None until the interface is ready."""
     former_interface: str = ""
-    changed: bool = True
+    is_outdated: bool = True
     paused_until: float = 0.0
-    named: NamedMembers | None = None
+    named_members: NamedMembers | None = None
     inputs: tuple[SignedRules, Sequence[Entity], tuple[Network, ...]] | None = None
     """The values from which `targets` was computed."""
     targets: Targets = ()
     senders: Senders = field(default_factory=Senders)
     networks: tuple[Network, ...] = ()
-    sent: tuple[str, int, Targets | None, tuple[int, str, tuple[Network, ...], Senders]] | None = None
+    last_sent: tuple[str, int, Targets | None, tuple[int, str, tuple[Network, ...], Senders]] | None = None
     """The inputs of the last `FilterWanted`, to skip an unchanged table."""
     loading: tuple[int, float] | None = None
     """The sequence number and the time of the `FilterWanted` that awaits its `FilterLoaded`."""
@@ -79,9 +78,9 @@ class _Mesh(Struct):
     def update_facts(self, facts: MeshFacts) -> None:
         before, self.facts, self.has_facts = self.facts, facts, True
         if facts.settings is not before.settings:
-            self.changed, self.paused_until = True, 0.0
+            self.is_outdated, self.paused_until = True, 0.0
         is_same = facts.members is before.members and before.is_valid_at(facts.wall)
-        self.changed = self.changed or not is_same or not differ_only_in_reports(before.annexes, facts.annexes)
+        self.is_outdated = self.is_outdated or not is_same or not differ_only_in_reports(before.annexes, facts.annexes)
 
     @property
     def knows_rules(self) -> bool:
@@ -109,7 +108,7 @@ class Rules(Scheduled):
         self._dry_run = dry_run
         self._meshes: dict[str, _Mesh] = {}
         self._gossip_port = 0
-        self._numbers = count(1)
+        self._sequence_numbers = count(1)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -117,9 +116,9 @@ class Rules(Scheduled):
                 self._mesh(message.mesh).update_facts(message.facts)
             case m.InterfaceReady():
                 self._mesh(message.mesh).former_interface = message.former_interface
-                return self._set_interface(self._mark_changed(message.mesh), message.interface)
+                return self._set_interface(self._mark_outdated(message.mesh), message.interface)
             case m.MeshStarted():
-                self._mark_changed(message.mesh).started = True
+                self._mark_outdated(message.mesh).started = True
             case m.MeshStopped():
                 stopped = self._meshes.pop(message.mesh, None)
                 if stopped is not None and stopped.interface and self._dry_run is not None:
@@ -127,14 +126,14 @@ class Rules(Scheduled):
             case m.GossipReady():
                 self._gossip_port = message.port
                 for mesh in self._meshes.values():
-                    mesh.changed = True
+                    mesh.is_outdated = True
             case m.FilterLoaded() if message.mesh in self._meshes:
                 self._record_loaded(self._meshes[message.mesh], message, now)
         return []
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
         for mesh in self._meshes.values():
-            if mesh.changed and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
+            if mesh.is_outdated and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
                 yield from self._update(mesh, mesh.interface, schedule.now)
             if schedule.is_due(mesh.report_at):
                 mesh.report_at = None
@@ -149,9 +148,9 @@ class Rules(Scheduled):
             self._meshes[mesh_id] = _Mesh(mesh_id, KnownEntities(mesh_id), MeshFacts.without_documents(mesh_id))
         return self._meshes[mesh_id]
 
-    def _mark_changed(self, mesh_id: str) -> _Mesh:
+    def _mark_outdated(self, mesh_id: str) -> _Mesh:
         mesh = self._mesh(mesh_id)
-        mesh.changed = True
+        mesh.is_outdated = True
         return mesh
 
     def _set_interface(self, mesh: _Mesh, interface: str) -> list[Message]:
@@ -167,7 +166,7 @@ class Rules(Scheduled):
         return []
 
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
-        mesh.changed = False
+        mesh.is_outdated = False
         version, signed = mesh.rules
         allowed = self._update_targets(mesh, signed) if signed.text is not None else None
         ended = self._stopwatch()
@@ -178,9 +177,9 @@ class Rules(Scheduled):
             return
         former = mesh.former_interface
         arguments = self._gossip_port, former, mesh.networks, mesh.senders
-        if mesh.sent != (interface, version, allowed, arguments):
-            number = next(self._numbers)
-            mesh.sent, mesh.loading = (interface, version, allowed, arguments), (number, now)
+        if mesh.last_sent != (interface, version, allowed, arguments):
+            number = next(self._sequence_numbers)
+            mesh.last_sent, mesh.loading = (interface, version, allowed, arguments), (number, now)
             wanted = open_filter(interface, former) if allowed is None else rules_filter(interface, allowed, *arguments)
             yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
 
@@ -196,9 +195,9 @@ class Rules(Scheduled):
     def _update_targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
         """Update `mesh.targets` and `mesh.senders` if their inputs have changed, which is rare. Returns the targets."""
         mesh.entities.update(mesh.facts)
-        if mesh.named is None or mesh.named.signed != signed:
-            mesh.named = NamedMembers(signed, self._own)
-        entities = mesh.named.relevant(mesh.entities.of_members, mesh.entities.others)
+        if mesh.named_members is None or mesh.named_members.signed != signed:
+            mesh.named_members = NamedMembers(signed, self._own)
+        entities = mesh.named_members.relevant(mesh.entities.of_members, mesh.entities.others)
         networks = overlay_prefix(mesh.id), mesh.facts.network, exported_device_network(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks

@@ -1,5 +1,4 @@
-"""Generates the nftables table that enforces a mesh's access rules (ACL). The table lasts as long as the mesh's
-interface, even without a daemon.
+"""Generates the nftables table that enforces a mesh's access rules (ACL). The table outlives the daemon.
 
 Every packet of a connection is tested, in both directions, by the addresses and the port with which the connection
 began (`ct original`). So open connections end as soon as they are no longer allowed. Other tables can still reject what
@@ -35,14 +34,14 @@ _BRANCHES = 6
 _NO_SENDERS = Senders()
 _REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _UNTRACKED = "meta l4proto tcp ct state untracked accept"
-"""`_recover_direction` lets such packets out."""
+"""Accepts the retransmissions that `_recover_direction` exempts from conntrack."""
 _PROBES = (
     f'icmpv6 id {ECHO_ID} accept comment "smegmesh measures its paths"',
     f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST_PREFIX.hex()} accept comment "up and doctor"',
     'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept comment "not on interfaces of WireGuard"',
 )
 _REFUSED = (
-    # The other end acknowledges this packet, and gets a reset. Otherwise a client that only reads would never end.
+    # Let one reply pass, so that its ACK gets a reset. Otherwise a client that only reads would hang forever.
     "ct direction reply meta l4proto tcp add @ending { ct id limit rate 1/minute burst 1 packets } accept",
     "meta l4proto tcp reject with tcp reset",
     "reject with icmpx type admin-prohibited",
@@ -69,17 +68,17 @@ def pausing_filter(interfaces: Iterable[str]) -> Filter:
     return Filter(_filter_chain("pausing_own", "output", rules) + _filter_chain("pausing_behind", "forward", rules))
 
 
-def _recover_direction(mesh: str, behind: Collection[Network] = ()) -> str:
+def _recover_direction(mesh: str, subnets: Collection[Network] = ()) -> str:
     """Chains for TCP connections that predate conntrack, which takes the first packet that it sees as the original
     direction. If that packet goes into the mesh, the rules would never check the connection. So it is dropped, and its
-    retransmissions pass untracked: conntrack then sees the remote ACK first. `behind` are this host's subnets.
+    retransmissions pass untracked: conntrack then sees the remote ACK first. `subnets` are this host's subnets.
 
     The set keeps the ports for longer than TCP's maximum retransmission timeout."""
     ports = "tcp sport . tcp dport"
     into_mesh = f"oifname {mesh} {MIDSTREAM} ct state new meta mark != {{ {DIRECT_MARK:#x}, {EXIT_MARK:#x} }}"
     unseen = f"{into_mesh} update @unseen {{ {ports} }} drop"
     repeated = f"{MIDSTREAM} {ports} @unseen notrack"
-    sources = [f"iifname != {MESHES} {family} saddr {networks}" for family, networks in _sets(behind)]
+    sources = [f"iifname != {MESHES} {family} saddr {networks}" for family, networks in _sets(subnets)]
     chains = [
         ("unseen_own", "output priority filter + 5", [unseen]),
         ("repeated_own", "output priority raw", [f"oifname {mesh} {repeated}"]),
@@ -104,12 +103,12 @@ def rules_filter(
     chains = [chain(f"to{at}", [*by_source.allowing(each), "goto refused"]) for at, each in enumerate(targets)]
     # A shared subnet may cover members and other sites. A connection into the mesh is not for that subnet.
     into_mesh = [f"oifname {mesh} {_REQUEST} return", f"iifname {mesh} {_REPLY} return"]
-    to_subnets = _towards(targets, is_subnet=True)
-    towards = [*_towards(targets, is_subnet=False), *(into_mesh if to_subnets else ()), *to_subnets]
-    own = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
+    to_subnets = _dispatch_rules(targets, is_subnet=True)
+    dispatch = [*_dispatch_rules(targets, is_subnet=False), *(into_mesh if to_subnets else ()), *to_subnets]
+    own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
     internet = f"to{len(targets) - 1}"
     own_addresses = [network for target in targets if target.is_self for network in target.networks]
-    behind = [network for target in targets if not target.is_self for network in target.networks]
+    subnets = [network for target in targets if not target.is_self for network in target.networks]
 
     by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
     sender_chains = {f"phone{at}": each for at, each in enumerate(senders.devices)}
@@ -117,7 +116,7 @@ def rules_filter(
         sender_chains["peer"] = senders.own
     chains += [chain(name, [*by_destination.allowing(each), "goto refused"]) for name, each in sender_chains.items()]
     from_devices = [
-        f"ip saddr {each} goto phone{at}" for at, phone in enumerate(senders.devices) for each in phone.networks
+        f"ip saddr {each} goto phone{at}" for at, device in enumerate(senders.devices) for each in device.networks
     ]
     from_this_host = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.filtered)]
 
@@ -127,22 +126,22 @@ def rules_filter(
         "meta l4proto icmpv6 jump probes",
         "jump towards",
         f"ct status dnat goto {internet}",
-        f"goto {own}",
+        f"goto {own_chain}",
     ]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
     from_outside = f'iifname != {MESHES} iifname != "lo" {_REQUEST}'
-    arriving = [
+    input_rules = [
         f"iifname {mesh} {_REPLY} accept",
         f"iifname {mesh} goto this_host",
         *(f"iifname {MESHES} {_REQUEST} {each} goto this_host" for each in to_this_mesh),
         *(
-            f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own}"
+            f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
             for family, addresses in _sets(own_addresses)
-            for same, sources in _sets(behind)
+            for same, sources in _sets(subnets)
             if same == family
         ),
     ]
-    answering = [
+    output_rules = [
         f"oifname != {MESHES} accept",
         # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
         f"meta mark {DIRECT_MARK:#x} accept",
@@ -153,8 +152,8 @@ def rules_filter(
         f"{_REQUEST} accept",
         "goto this_host",
     ]
-    not_as_site = "".join(f"ip saddr != {each} " for family, each in _sets(behind) if family == "ip")
-    passing = [
+    not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
+    forward_rules = [
         *(f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump towards" for each in to_this_mesh),
         f"iifname != {mesh} oifname != {mesh} accept",
         f"iifname != {MESHES} {_UNTRACKED}",
@@ -167,26 +166,26 @@ def rules_filter(
         f"iifname {mesh} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}",
         *(f"iifname {mesh} {_REQUEST} {each}" for each in from_devices),
         f"oifname {mesh} {_REPLY} iifname != {MESHES} goto {internet}",
-        *(f"iifname != {MESHES} {_REQUEST} {not_as_site}{each}" for each in from_this_host),
+        *(f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in from_this_host),
     ]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
-        _recover_direction(mesh, behind),
+        _recover_direction(mesh, subnets),
         chain("refused", _REFUSED),
         chain("probes", _PROBES),
         *by_source.chains,
         *by_destination.chains,
         *chains,
-        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *towards]),
+        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *dispatch]),
         chain("this_host", to_this_host),
-        _filter_chain("arriving", "input", arriving),
-        _filter_chain("answering", "output", answering),
-        _filter_chain("passing", "forward", passing),
+        _filter_chain("arriving", "input", input_rules),
+        _filter_chain("answering", "output", output_rules),
+        _filter_chain("passing", "forward", forward_rules),
     ]
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
 
 
-def _towards(targets: Sequence[Target], is_subnet: bool) -> list[str]:
+def _dispatch_rules(targets: Sequence[Target], is_subnet: bool) -> list[str]:
     """The rules that dispatch to the chain of each shared subnet (`is_subnet`), or of each other target."""
     return [
         f"ct original {FAMILIES[network.version]} daddr {network} goto to{at}"
@@ -229,9 +228,9 @@ class _ChainBuilder:
         for protocol in ("tcp", "udp"):
             services = [(each, sources) for each, sources in target.services.items() if each.protocol == protocol]
             if services:
-                yield self._search(services)
+                yield self._search_tree(services)
 
-    def _search(self, services: Sequence[tuple[Service, Sources]]) -> str:
+    def _search_tree(self, services: Sequence[tuple[Service, Sources]]) -> str:
         """The rule at the root of a search tree for sorted services of one protocol. They may overlap."""
         lowest, sources = services[0]
         span = replace(lowest, last=max(service.last for service, _ in services))
@@ -239,7 +238,7 @@ class _ChainBuilder:
         if len(services) == 1:
             return f"{match} {self._jump(sources)}"
         step = ceil(len(services) / _BRANCHES)
-        rules = [self._search(services[start : start + step]) for start in range(0, len(services), step)]
+        rules = [self._search_tree(services[start : start + step]) for start in range(0, len(services), step)]
         name = f"{self._prefix}ports{len(self.chains)}"
         self.chains.append(chain(name, rules))
         return f"{match} jump {name}"

@@ -60,28 +60,28 @@ class UplinkMonitor:
 
     def __init__(self) -> None:
         self.is_down = False
-        self._unanswered: set[str] = set()
+        self._unanswered_buckets: set[str] = set()
         self._first_at = self._last_at = 0.0
         self._answered_at = -inf
         self._backoff = Backoff(first=EXPIRY_SECONDS, longest=MAX_EXPIRY_SECONDS, reset_after=4 * MAX_EXPIRY_SECONDS)
-        self._forget_after = EXPIRY_SECONDS
+        self._expires_after = EXPIRY_SECONDS
 
     def record(self, increments: Counter[str], now: float) -> None:
         """`increments` has the growth of each nftables counter since the last call."""
-        if increments[_REPLIES] or now >= self._last_at + self._forget_after:
+        if increments[_REPLIES] or now >= self._last_at + self._expires_after:
             self.forget()
         if increments[_REPLIES]:
             self._answered_at = now
             self._backoff.succeeded()
         elif buckets := self._relevant_buckets(increments, now):
-            self._first_at, self._last_at = self._first_at if self._unanswered else now, now
-            self._unanswered |= buckets
+            self._first_at, self._last_at = self._first_at if self._unanswered_buckets else now, now
+            self._unanswered_buckets |= buckets
             if self._has_enough_buckets() and now - self._first_at >= SILENT_SECONDS and not self.is_down:
-                self.is_down, self._forget_after = True, self._backoff.failed(now)
+                self.is_down, self._expires_after = True, self._backoff.failed(now)
 
     def forget(self) -> None:
         """Discard the unanswered requests so far, and consider the uplink up."""
-        self.is_down, self._unanswered, self._forget_after = False, set(), EXPIRY_SECONDS
+        self.is_down, self._unanswered_buckets, self._expires_after = False, set(), EXPIRY_SECONDS
 
     def _relevant_buckets(self, increments: Counter[str], now: float) -> set[str]:
         """The buckets with new requests. Unknown destinations count only if none is known, or the uplink is down."""
@@ -90,5 +90,5 @@ class UplinkMonitor:
         return {name for name in (*_KNOWN_BUCKETS, *unknown) if increments[name]}
 
     def _has_enough_buckets(self) -> bool:
-        known = self._unanswered.intersection(_KNOWN_BUCKETS)
-        return len(known) >= MIN_DESTINATIONS or self._unanswered.issuperset(_BUCKETS)
+        known = self._unanswered_buckets.intersection(_KNOWN_BUCKETS)
+        return len(known) >= MIN_DESTINATIONS or self._unanswered_buckets.issuperset(_BUCKETS)

@@ -7,7 +7,7 @@
 After a boot, the first plan waits until the access rules (ACL) are in the kernel (`InterfaceFirewalled`). A failure is
 retried after 5 s. Every 30 s the interface is read, in case another process has changed it.
 
-Plans are throttled, the more the larger the mesh is: a node that joins learns of thousands of members within a second
+The pause between plans grows with the mesh: a node that joins learns of thousands of members within a second
 or two, and with members of older versions each plan has to look at all of them.
 """
 
@@ -47,7 +47,7 @@ class InterfaceController:
         planner: InterfacePlanner,
         monitor: TunnelMonitor,
         host: HostForwarding,
-        watch: LinkChanges,
+        link_changes: LinkChanges,
         former: FormerInterface,
         awaits_firewall: bool = False,
     ) -> None:
@@ -55,8 +55,8 @@ class InterfaceController:
         self._interface = interface
         self._planner = planner
         self._monitor = monitor
-        self._host = host
-        self._watch = watch
+        self._forwarding = host
+        self._link_changes = link_changes
         self._former = former
         self._reopen_at = inf
         self._check_at = inf
@@ -65,7 +65,7 @@ class InterfaceController:
         self._is_adopting = False
         """Whether the interface has the tunnels of the previous daemon, and the members are not known yet."""
         self._keep_adopted_until = -inf
-        self._awaited: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
+        self._awaited_messages: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
         """The messages that an adopted interface still waits for."""
         self._awaits_firewall = awaits_firewall
         """Whether the access rules may still be missing in the kernel, so that tunnels would bypass them."""
@@ -75,12 +75,12 @@ class InterfaceController:
         self._endpoint_problems: Iterable[Problem] = ()
 
     def handle(self, message: Message, now: float) -> list[Message]:
-        self._awaited.discard(type(message))
+        self._awaited_messages.discard(type(message))
         if isinstance(message, URGENT):
             self._paused_until = -inf
         self._planner.handle(message)
         self._monitor.handle(message, now)
-        self._host.handle(message)
+        self._forwarding.handle(message)
         match message:
             case m.MembersChanged():
                 return [*self._planner.take_inherited_paths()]
@@ -97,8 +97,8 @@ class InterfaceController:
                 is_only_port = bool(descriptors) and descriptors <= self._monitor.port.descriptors
                 needs_poll = self._monitor.port.receive(now)
                 if not needs_poll and not is_only_port:
-                    # If no change of the host has woken the actor either, a packet on the interface has.
-                    needs_poll = not self._watch.read_notifications(now)
+                    # Without a netlink notification, the wake-up came from a packet on the interface.
+                    needs_poll = not self._link_changes.read_notifications(now)
                 if needs_poll:
                     self._monitor.poll_soon(now)
         return []
@@ -111,14 +111,14 @@ class InterfaceController:
         out: list[Message] = []
         if schedule.is_due(self._check_at):
             self._check_at = now + CHECK_INTERVAL
-            out += self._check(now)
-        if self._watch.take_due_check(schedule) and not self._interface.is_link_unchanged():
-            out += self._check(now)
+            out += self._check_for_drift(now)
+        if self._link_changes.take_due_check(schedule) and not self._interface.is_link_unchanged():
+            out += self._check_for_drift(now)
         self._former.act(schedule)
         if not self._interface.is_open:
             return out
         if self._poll_plan_due(schedule):
-            return out + self._plan(now)
+            return out + self._apply_plan(now)
         for message in self._monitor.act(schedule):
             self._planner.handle(message)
             out.append(message)
@@ -143,7 +143,7 @@ class InterfaceController:
         self._is_adopting, self._keep_adopted_until = bool(state.peers), -inf
         self._awaits_firewall &= not state.peers
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
-        self._watch.listen()
+        self._link_changes.listen()
         self._monitor.opened(now)
         wanted_port = interface.ports[0]
         ready = m.InterfaceReady(
@@ -178,10 +178,10 @@ class InterfaceController:
             self._paused_until = -inf
         if self._is_adopting and self._planner.view.members:
             self._is_adopting, self._keep_adopted_until = False, schedule.now + KEEP_ADOPTED
-        keep_until = self._keep_adopted_until if self._awaited else -inf
+        keep_until = self._keep_adopted_until if self._awaited_messages else -inf
         return schedule.is_due(max(self._paused_until, self._retry_at, keep_until))
 
-    def _plan(self, now: float) -> list[Message]:
+    def _apply_plan(self, now: float) -> list[Message]:
         """Change the interface to its desired state."""
         interface, planner = self._interface, self._planner
         self._paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
@@ -205,7 +205,7 @@ class InterfaceController:
         if key_is_published:
             self._former.mirror(planner.reported_state(), planner.view, now)
         self._monitor.plan_applied(added, now)
-        out = self._update_host()
+        out = self._report_host_needs()
         # An adopted interface may need no operations, but it is still reported once.
         if operations or not self._has_applied:
             self._has_applied = True
@@ -218,9 +218,9 @@ class InterfaceController:
         self._retry_at = now + RETRY_AFTER
         if not self._interface.is_open:
             self._reopen_at = now + RETRY_AFTER
-            self._watch.listen()
+            self._link_changes.listen()
 
-    def _check(self, now: float) -> list[Message]:
+    def _check_for_drift(self, now: float) -> list[Message]:
         """Check whether the interface and the host are still as planned."""
         self._planner.drop_expired()
         self._former.check(now)
@@ -229,9 +229,9 @@ class InterfaceController:
         self._planner.choose_endpoints_again(self._interface.planned, now)
         is_as_planned = self._interface.reload()
         self._planner.is_outdated |= not is_as_planned
-        return self._update_host()
+        return self._report_host_needs()
 
-    def _update_host(self) -> list[Message]:
+    def _report_host_needs(self) -> list[Message]:
         view = self._planner.view
         self._endpoint_problems = self._planner.endpoints.check_published(view)
-        return self._host.report(view) if view.members else []
+        return self._forwarding.report(view) if view.members else []

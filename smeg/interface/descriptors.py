@@ -9,25 +9,25 @@ SetDescriptors = Callable[[tuple[int, ...]], None]
 
 
 class Descriptors:
-    def __init__(self, watch: SetDescriptors) -> None:
-        self._watch = watch
+    def __init__(self, set_all: SetDescriptors) -> None:
+        self._set_all = set_all
         self._parts: list[tuple[int, ...]] = []
         self._is_closed = False
 
     def part(self) -> SetDescriptors:
         """Register another part of the actor, and return the function that sets its descriptors."""
-        number = len(self._parts)
+        index = len(self._parts)
         self._parts.append(())
 
-        def watch(descriptors: tuple[int, ...]) -> None:
-            if descriptors != self._parts[number] and not self._is_closed:
-                self._parts[number] = descriptors
-                self._watch(tuple(each for part in self._parts for each in part))
+        def set_descriptors(descriptors: tuple[int, ...]) -> None:
+            if descriptors != self._parts[index] and not self._is_closed:
+                self._parts[index] = descriptors
+                self._set_all(tuple(each for part in self._parts for each in part))
 
-        return watch
+        return set_descriptors
 
     def close(self) -> None:
         """Wait for no descriptor any more."""
         if not self._is_closed and any(self._parts):
-            self._watch(())
+            self._set_all(())
         self._is_closed = True

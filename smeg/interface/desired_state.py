@@ -2,7 +2,7 @@
 
 `smeg/paths/derived_paths.py` determines the *neighbours*, the members that become WireGuard peers, and which tunnel
 leads to which member. The prefixes that are routed through a member go into the same tunnel as its address. A pruned
-member gets no routes, so none leads into a dead tunnel. *Static clients* are devices, such as phones.
+member gets no routes, so none leads into a dead tunnel. `static_clients` are devices, such as phones.
 
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
 peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route for
@@ -65,14 +65,14 @@ def member_peers(
     for member, candidate in zip(neighbours, endpoints, strict=True):
         key, wireguard = member.key, member.certified.wireguard
         allowed = [prefix for by_neighbour in prefixes for prefix in by_neighbour.get(key, ())]
-        if key in view.ipv4_addresses and _takes_ipv4(view, hops, key):
+        if key in view.ipv4_addresses and _gets_ipv4_directly(view, hops, key):
             allowed.append(view.ipv4_addresses[key])
         endpoint = choose_path(key, view, hops, candidate).endpoint
         peers[wireguard] = WgPeer(wireguard, tuple(sorted(allowed)), endpoint, 0 if key in hops.relayed else keepalive)
     return peers
 
 
-def _takes_ipv4(view: View, hops: Hops, neighbour: NodeKey) -> bool:
+def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
     return neighbour not in view.pruned and hops.via(neighbour) == neighbour
 
 
@@ -85,10 +85,10 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     if own.key in view.rekeyed:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
-    idle = (*view.dial_back_keys, *view.standby_keys)
-    wanted = (*(client.wireguard for client in view.static_clients), *idle)
+    without_prefixes = (*view.dial_back_keys, *view.standby_keys)
+    wanted = (*(client.wireguard for client in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
-    others = dict(_static_client_peers(view, taken)) | {key: WgPeer(key) for key in idle if key not in taken}
+    others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
     return InterfaceState(
         public_key=own.certified.wireguard,
         listen_port=view.listen_port,
@@ -121,13 +121,13 @@ def _address_holders(view: View) -> Iterable[Member]:
     return holders.values()
 
 
-def _static_client_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
-    """The tunnels with static clients. `taken` are the WireGuard keys of members."""
+def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
+    """The tunnels with devices. `taken` are the WireGuard keys of members."""
     assigned = set(view.device_ipv4.values()) if view.static_clients else set()
     for client in view.static_clients:
         key = client.wireguard
         prefix = host_prefix(overlay_address(view.mesh, key))
-        if key in taken or not _is_free(prefix, view):
+        if key in taken or not _is_unused(prefix, view):
             continue
         if client.details is not None:
             yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
@@ -142,7 +142,7 @@ def _ipv4_of_device(view: View, device: IPv6Network) -> tuple[IPv6Network, ...]:
     return (view.device_ipv4[device],) if device in view.device_ipv4 else ()
 
 
-def _is_free(prefix: IPv6Network, view: View) -> bool:
+def _is_unused(prefix: IPv6Network, view: View) -> bool:
     """Whether no member has this address."""
     return view.members.at(prefix.network_address) is None
 
@@ -167,7 +167,7 @@ def routes_of(
         routed[hops.default] = [overlay]
     of_devices = set(view.device_ipv4.values())
     for route in view.ipv4:
-        if route.via in neighbours and _takes_ipv4(view, hops, route.via) and route.prefix not in of_devices:
+        if route.via in neighbours and _gets_ipv4_directly(view, hops, route.via) and route.prefix not in of_devices:
             routed.setdefault(route.via, []).append(route.prefix)
     if not view.routes and not view.own_routes:
         return tables, routed
@@ -180,11 +180,11 @@ def routes_of(
             if hop is None or hop not in neighbours:
                 continue
             if prefix.subnet_of(overlay):
-                # A static client behind a peer. The whole overlay is already routed to the interface.
-                if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and _is_free(prefix, view):
+                # A device behind a peer. The whole overlay is already routed to the interface.
+                if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and _is_unused(prefix, view):
                     assigned.add(prefix)
                     routed.setdefault(hop, []).append(prefix)
-                    routed[hop] += _ipv4_of_device(view, prefix) if _takes_ipv4(view, hops, via) else ()
+                    routed[hop] += _ipv4_of_device(view, prefix) if _gets_ipv4_directly(view, hops, via) else ()
                 continue
             if prefix not in assigned:
                 assigned.add(prefix)

@@ -22,7 +22,7 @@ HANDSHAKE_SECONDS = 3.0
 """For so long after the first packet of a handshake, WireGuard is polled often to see its end."""
 HANDSHAKE_INTERVAL_SECONDS = 120.0
 HANDSHAKE_BURST = 3
-"""The rate limit for handshakes to one device. With both configs active, it would flap between its peers forever."""
+"""The rate limit for handshakes to one device. A device with both configs active would otherwise flap forever."""
 MAX_TRACKED = 256
 JITTER_SECONDS = 2
 """The computed time of one handshake may vary by this much between two polls."""
@@ -35,8 +35,8 @@ class DeviceTunnels:
         self._interface = interface
         self._wall = wall
         self._served = m.DevicesServed(mesh, ())
-        self._seen = m.DevicesSeen(mesh, {}, {})
-        self._standby: Mapping[bytes, int] = {}
+        self._last_report = m.DevicesSeen(mesh, {}, {})
+        self._ended: Mapping[bytes, int] = {}
         """The devices whose earlier sessions have been ended, each with the failover generation at that time."""
         self._received: Mapping[bytes, int] = {}
         """The bytes from each of them, at the last poll."""
@@ -52,30 +52,31 @@ class DeviceTunnels:
 
     def is_connecting(self, now: float) -> bool:
         """Whether a device for which this node stands by may be about to complete a handshake."""
-        return self.stands_by and (now < self._handshake_until or self._standby != self._served.standby)
+        return self.stands_by and (now < self._handshake_until or self._ended != self._served.standby)
 
     def update(self, stats: Mapping[bytes, PeerStats], now: float) -> list[m.DevicesSeen]:
-        """Look at fresh counters. Returns a report if anything has changed."""
+        """End stale sessions, and detect failovers from fresh counters. Returns a report if anything has changed."""
         standby = {key: gen for key, gen in self._served.standby.items() if key in stats}
-        stale = {key for key, gen in standby.items() if self._standby.get(key) != gen and has_session(stats[key])}
+        stale = {key for key, gen in standby.items() if self._ended.get(key) != gen and has_session(stats[key])}
         received = {key: 0 if key in stale else stats[key].received for key in standby}
         if stale or any(count > self._received.get(key, 0) for key, count in received.items()):
             self._handshake_until = now + HANDSHAKE_SECONDS
         self._end_sessions({key: stats[key] for key in sorted(stale)}, now)
-        self._standby, self._received = self._served.standby, received
+        self._ended, self._received = self._served.standby, received
         switched = {key: gen for key, gen in standby.items() if key not in stale and has_session(stats[key])}
-        before, self._seen = self._seen, m.DevicesSeen(self._seen.mesh, self._handshakes(stats), switched)
-        return [] if self._seen == before else [self._seen]
+        before = self._last_report
+        self._last_report = m.DevicesSeen(before.mesh, self._handshake_times(stats), switched)
+        return [] if self._last_report == before else [self._last_report]
 
     def _end_sessions(self, tunnels: Mapping[bytes, PeerStats], now: float) -> None:
         asked = {key: tunnel.endpoint for key, tunnel in tunnels.items() if self._handshake_limits.take(key, now)}
         self._interface.send_keepalives(asked, restart=True)
         self._interface.reset_peers(tunnels.keys() - asked.keys())
 
-    def _handshakes(self, stats: Mapping[bytes, PeerStats]) -> dict[bytes, int]:
+    def _handshake_times(self, stats: Mapping[bytes, PeerStats]) -> dict[bytes, int]:
         wall, times = self._wall(), {}
         for key in (client.wireguard for client in self._served.clients):
-            known = self._seen.handshakes.get(key, 0)
+            known = self._last_report.handshakes.get(key, 0)
             age = stats[key].age if key in stats else None
             at = known if age is None or abs(wall - age - known) <= JITTER_SECONDS else round(wall - age)
             if at > 0:

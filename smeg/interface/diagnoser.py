@@ -54,21 +54,20 @@ class Diagnoser:
         self._udp = udp
         self._searches = searches
         self._wall = wall
-        self.initiator = Initiator(
-            interface.public_key, entropy, lambda key: margin.through_peers(self._wireguard(key))
-        )
+        own = interface.public_key
+        self.initiator = Initiator(own, entropy, lambda key: margin.through_peers(self._wireguard_key(key)))
         self._responder = Responder(entropy, wall)
-        self._waiting: deque[tuple[NodeKey, steps.Step]] = deque(maxlen=MAX_WAITING)
+        self._received_steps: deque[tuple[NodeKey, steps.Step]] = deque(maxlen=MAX_WAITING)
 
     def receive(self, message: m.TestStepReceived) -> None:
         with suppress(RemoteError):
-            self._waiting.append((message.member, steps.read(message.body)))
+            self._received_steps.append((message.member, steps.read(message.body)))
 
     def poll(
-        self, stats: Mapping[bytes, PeerStats], seen: m.TunnelsPolled, in_use: Container[NodeKey], now: float
+        self, stats: Mapping[bytes, PeerStats], polled: m.TunnelsPolled, in_use: Container[NodeKey], now: float
     ) -> list[Message]:
-        self.initiator.set_troubled(self._troubled(seen), now)
-        outgoing = list(self._handle_waiting(stats, now))
+        self.initiator.set_troubled(self._failing_tunnels(polled), now)
+        outgoing = list(self._handle_steps(stats, now))
         self._port.await_initiations(self._responder.poll_awaited_indexes(now))
         due = self.initiator.take_due(in_use, now)
         for test in due.handshakes:
@@ -78,26 +77,26 @@ class Diagnoser:
         mesh = self._planner.view.mesh
         return [m.SendTestStep(mesh, member, steps.pack(step)) for member, step in (*outgoing, *due.steps)]
 
-    def _wireguard(self, member: NodeKey) -> bytes:
+    def _wireguard_key(self, member: NodeKey) -> bytes:
         return self._planner.view.members[member].certified.wireguard
 
-    def _troubled(self, seen: m.TunnelsPolled) -> dict[NodeKey, bool]:
+    def _failing_tunnels(self, polled: m.TunnelsPolled) -> dict[NodeKey, bool]:
         """The members whose direct path fails and that can take part in a test, each with whether no path works."""
         view, relayed = self._planner.view, self._planner.relayed
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
         # A hole-punched path is given up when it fails. If a relay fails, only the tunnel with the relay is tested.
-        direct = (key for key in seen.silent if key not in view.direct_candidates)
-        behind_relays = [key for key in sorted(seen.silent_through_relay) if relayed.get(key) not in seen.silent]
+        direct = (key for key in polled.silent if key not in view.direct_candidates)
+        behind_relays = [key for key in sorted(polled.silent_through_relay) if relayed.get(key) not in polled.silent]
         return {
-            key: key in seen.silent_through_relay or (key in seen.silent and key not in relayed)
+            key: key in polled.silent_through_relay or (key in polled.silent and key not in relayed)
             for key in (*by_tcp, *direct, *behind_relays)
             if key in view.members and key not in view.pruned and key not in view.down
             if view.members[key].record.protocol >= Since.TUNNEL_TESTS
         }
 
-    def _handle_waiting(self, stats: Mapping[bytes, PeerStats], now: float) -> Iterator[tuple[NodeKey, steps.Step]]:
-        while self._waiting:
-            key, step = self._waiting.popleft()
+    def _handle_steps(self, stats: Mapping[bytes, PeerStats], now: float) -> Iterator[tuple[NodeKey, steps.Step]]:
+        while self._received_steps:
+            key, step = self._received_steps.popleft()
             member = self._planner.view.members.get(key)
             if member is None:
                 continue
@@ -113,7 +112,7 @@ class Diagnoser:
                 self.initiator.receive_step(key, step, now)
 
     def _send_handshake(self, test: HandshakeTest, stats: Mapping[bytes, PeerStats], now: float) -> None:
-        planner, wireguard = self._planner, self._wireguard(test.member)
+        planner, wireguard = self._planner, self._wireguard_key(test.member)
         try:
             # The clock gives whole seconds, and WireGuard's own handshake may have had a later time within this second.
             packet = initiation(self._interface.private_key, wireguard, self._wall() + 1, test.entropy)
@@ -139,4 +138,4 @@ class Diagnoser:
         )
         self.initiator.conclude(key, diagnose(own, test.report))
         if test.was_answered or (test.report is not None and test.report.has_reset_peer):
-            self._searches.retry_by([self._wireguard(key)], now + RETRY_AFTER_TEST)
+            self._searches.retry_by([self._wireguard_key(key)], now + RETRY_AFTER_TEST)

@@ -23,7 +23,7 @@ class DirectProber:
         self._planner = planner
         self._port = port
         self._udp = udp
-        self._dialled: set[NodeKey] = set()
+        self._with_candidates: set[NodeKey] = set()
         """The members with which a direct path was being tried or used at the last change of paths."""
 
     def awaiting_direct_path(self) -> set[NodeKey]:
@@ -32,11 +32,11 @@ class DirectProber:
         return {*view.direct_candidates, *view.agreed_hops, *view.silent_peers} & self._planner.relayed.keys()
 
     def update(self, now: float) -> None:
-        """Probe the `awaiting_direct_path` members, and those on TCP that answer by UDP again."""
+        """Probe the members that await a direct path, and those on TCP that answer by UDP again."""
         planner = self._planner
         # A member that has initiated TCP probes this node. Up to release 1.3, its probes do not identify their sender.
-        serving = planner.wireguard_keys(planner.tcp.accepted).values()
-        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(serving, ())
+        tcp_initiators = planner.wireguard_keys(planner.tcp.accepted).values()
+        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(tcp_initiators, ())
         for key, wireguard in planner.wireguard_keys(self.awaiting_direct_path() | self._udp.answering_by_udp).items():
             targets[wireguard] = planner.endpoints.all_resolved(planner.view.members[key], planner.view, now)
         self._probes.set_members(targets, now)
@@ -68,7 +68,7 @@ class DirectProber:
         keepalives, so the client does not notice a lost session. The standby relay cannot restart it through the NAT.
         """
         planner, planned = self._planner, self._interface.planned
-        new = planner.wireguard_keys(planner.view.direct_candidates.keys() - self._dialled).values()
-        self._dialled = set(planner.view.direct_candidates)
+        new = planner.wireguard_keys(planner.view.direct_candidates.keys() - self._with_candidates).values()
+        self._with_candidates = set(planner.view.direct_candidates)
         if planner.view.is_client:
             self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)

@@ -57,15 +57,15 @@ def answered_through_relay(
     if members.rings.is_peer(view.own):
         return {}
     relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
-    roamed = {}
+    moved = {}
     for key, tunnel in stats.items():
         used, peer = tunnel.endpoint, planned.get(key)
         if peer and peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
-            roamed[key] = used, peer.endpoint
-    if not roamed:
+            moved[key] = used, peer.endpoint
+    if not moved:
         return {}
     owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
-    return {key: correct for key, (used, correct) in roamed.items() if used in owners and owners[used] != key}
+    return {key: correct for key, (used, correct) in moved.items() if used in owners and owners[used] != key}
 
 
 def former_keys_at_relays(

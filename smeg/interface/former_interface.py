@@ -23,7 +23,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 PREFERRED_FOR = 0.25
-"""Seconds for which packets from this host still leave by the former interface. Then the members know the new key."""
+"""Seconds for which packets from this host still leave by the former interface, until members know the new key."""
 KEEP_TUNNELS_FOR = 10.0
 """Seconds for which the former interface keeps its own peers, because the restarted actors agree on paths again."""
 BATCH_SIZE = 32
@@ -37,7 +37,7 @@ class FormerInterface:
     def __init__(
         self,
         mesh: str,
-        kept: PreviousKey | None,
+        previous_key: PreviousKey | None,
         spec: InterfaceSpec,
         open_backend: OpenBackend,
         underlay: Underlay,
@@ -51,12 +51,12 @@ class FormerInterface:
         self._interface: Interface | None = None
         self._expires_at = 0
         """Seconds since 1970."""
-        if kept is not None:
-            self.name = kept.interface
-            self._expires_at = kept.until
-            spec = replace(spec, name=kept.interface, private_key=kept.secret)
-            self._interface = Interface(spec, open_backend, (kept.port,))
-        self._present: InterfaceState | None = None
+        if previous_key is not None:
+            self.name = previous_key.interface
+            self._expires_at = previous_key.until
+            spec = replace(spec, name=previous_key.interface, private_key=previous_key.secret)
+            self._interface = Interface(spec, open_backend, (previous_key.port,))
+        self._present_state: InterfaceState | None = None
         """The desired state of the present interface."""
         self._members = Members()
         self._keep_tunnels_until = 0.0
@@ -74,10 +74,10 @@ class FormerInterface:
             # The members do not use the former key any more.
             self.close()
             return
-        if self._present is None:
+        if self._present_state is None:
             self._keep_tunnels_until = now + KEEP_TUNNELS_FOR
             self._apply_at = now + PREFERRED_FOR
-        self._present = present
+        self._present_state = present
         self._members = view.members
         self._apply(now)
 
@@ -118,7 +118,7 @@ class FormerInterface:
     def _apply(self, now: float) -> None:
         if self._expires_at <= self._wall():
             self.close()
-        interface, present = self._interface, self._present
+        interface, present = self._interface, self._present_state
         if interface is None or present is None:
             return
         try:
@@ -132,8 +132,7 @@ class FormerInterface:
             self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 
     def _peers(self, interface: Interface, present: InterfaceState, now: float) -> Mapping[bytes, WgPeer]:
-        """The peers of the present interface. At first this interface keeps its own peers, except those that are no
-        longer members."""
+        """The peers of the present interface. For `KEEP_TUNNELS_FOR`, its own former peers that are still members."""
         if now >= self._keep_tunnels_until or not interface.peers:
             return present.peers
         keys = {member.certified.wireguard for member in self._members.table.values()} | present.peers.keys()

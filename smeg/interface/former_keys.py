@@ -17,11 +17,10 @@ from smeg.paths.hops import Hops
 from smeg.replacing import replace
 
 
-def with_valid_former_key(members: Members, wall: int) -> frozenset[NodeKey]:
-    """The members whose former key has not expired at `wall`, in seconds since 1970."""
-    return frozenset(
-        key for key in members.rekeyed if (former := members[key].certified.former) is not None and former.until > wall
-    )
+def with_valid_former_key(members: Members, unix_time: int) -> frozenset[NodeKey]:
+    """The members whose former key has not expired yet."""
+    former_keys = ((key, members[key].certified.former) for key in members.rekeyed)
+    return frozenset(key for key, former in former_keys if former is not None and former.until > unix_time)
 
 
 def former_peers(

@@ -65,8 +65,7 @@ class HandshakeStarter:
         self._keepalive_after_plan.update(keys)
 
     def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes], now: float) -> None:
-        """Prepare the tunnels whose relay the next plan changes. `before`: member → its relay until now. `peers`: the
-        WireGuard peers of that plan."""
+        """Prepare the tunnels whose relay the next plan, with these `peers`, changes. `before`: member → old relay."""
         planner = self._planner
         changed = planner.wireguard_keys(sorted(changed_keys(before, planner.relayed)))
         # Reading the counters of thousands of peers is slow, and a tunnel that comes or goes has no session to save.

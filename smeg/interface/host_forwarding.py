@@ -21,7 +21,7 @@ class HostForwarding:
 
     def report(self, view: View) -> list[Message]:
         is_relay = self._relays_for_peers or bool(view.members.rings.clients)
-        # Relays forward encrypted packets without IP forwarding. Only those of older versions have to be decrypted.
+        # Relays forward encrypted packets without IP forwarding. Only older versions need them decrypted.
         decrypts = is_relay and bool(view.members.decrypting_relays)
         is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients or view.standby_keys))
         return [m.ForwardingNeeded(view.mesh, is_needed, self._bridges)]

@@ -50,7 +50,7 @@ class Interface:
         self.public_key = x25519_public(spec.private_key)
         self.backend: Backend | None = None
         """None while there is no interface."""
-        self._on_host: BackendOnHost | None = None
+        self._host_backend: BackendOnHost | None = None
         """The same backend, if its interface is a real one."""
         self._cached: InterfaceModel | None = None
         """None if the interface has to be read."""
@@ -77,10 +77,10 @@ class Interface:
 
     @property
     def notes(self) -> tuple[Problem, ...]:
-        return self._on_host.notes if self._on_host is not None else ()
+        return self._host_backend.notes if self._host_backend is not None else ()
 
     def program_version(self) -> str:
-        return self._on_host.program_version() if self._on_host is not None else ""
+        return self._host_backend.program_version() if self._host_backend is not None else ""
 
     def open(self) -> tuple[Backend, InterfaceState]:
         """Create the interface, or adopt the existing one, on the first free port. Raises `LocalError`."""
@@ -96,7 +96,7 @@ class Interface:
         backend = self._open_backend(replace(self._spec, listen_port=port))
         state = backend.read()
         self.backend = backend
-        self._on_host = backend if isinstance(backend, BackendOnHost) else None
+        self._host_backend = backend if isinstance(backend, BackendOnHost) else None
         self._cached = InterfaceModel(state)
         self.planned = state.peers
         self._is_as_planned = False
@@ -105,13 +105,12 @@ class Interface:
     def close(self) -> None:
         """Remove the interface, if there is one."""
         backend = self.backend
-        self.backend = self._on_host = None
+        self.backend = self._host_backend = None
         if backend is not None:
             backend.close()
 
     def apply(self, wanted: InterfaceState) -> tuple[tuple[Operation, ...], list[bytes]]:
-        """Change the open interface to this state. Returns the operations, and the peers that were added. Raises
-        `LocalError`."""
+        """Change the open interface to this state. Returns the operations and the added peers. Raises `LocalError`."""
         assert self.backend is not None, "the interface is open"
         self.needs_plan = False
         try:
@@ -169,20 +168,19 @@ class Interface:
     @property
     def descriptors(self) -> tuple[int, ...]:
         """Descriptors that can be read when another process has changed something."""
-        return self._on_host.descriptors if self._on_host is not None else ()
+        return self._host_backend.descriptors if self._host_backend is not None else ()
 
     def has_host_changed(self) -> bool:
         """Whether another process has changed something since the last call."""
-        return self._on_host is not None and self._on_host.has_changed()
+        return self._host_backend is not None and self._host_backend.has_changed()
 
     def is_link_unchanged(self) -> bool:
-        """Whether addresses and routes are as planned. Peers are not checked, because reading thousands is
-        slow."""
-        if self._on_host is None or self._cached is None:
+        """Whether addresses and routes are as planned. Peers are skipped, because reading thousands is slow."""
+        if self._host_backend is None or self._cached is None:
             return True
         link = self._cached.without_peers()
         try:
-            found = self._on_host.read_link()
+            found = self._host_backend.read_link()
         except LocalError:
             return False
         return link == replace(found, public_key=link.public_key, listen_port=link.listen_port, fwmark=link.fwmark)
@@ -205,7 +203,7 @@ class Interface:
         return self._cached.without_peers() if self._cached is not None else None
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> bool:
-        """Limit the size of packets on these routes, in bytes. Returns whether that worked."""
+        """Set the MTU of these routes. Returns whether that worked."""
         try:
             if self.backend is not None:
                 self.backend.limit_packet_sizes(sizes)

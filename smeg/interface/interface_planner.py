@@ -33,17 +33,17 @@ class _PeersWithKeys:
     def __init__(self) -> None:
         self._peers: Mapping[bytes, WgPeer] = {}
         self._keys: Mapping[bytes, Secret] = {}
-        self._secured: TrackedMap[bytes, WgPeer] = TrackedMap()
+        self._with_keys: TrackedMap[bytes, WgPeer] = TrackedMap()
         self.applied: TrackedMap[bytes, Secret] = TrackedMap()
         """The keys that peers have got."""
 
     def update(self, peers: Mapping[bytes, WgPeer], keys: Mapping[bytes, Secret]) -> Mapping[bytes, WgPeer]:
         changed = {key: peers.get(key) for key in changed_keys(self._peers, peers) | changed_keys(self._keys, keys)}
-        secured = {key: replace(peer, preshared=keys[key]) for key, peer in changed.items() if peer and key in keys}
+        with_keys = {key: replace(peer, preshared=keys[key]) for key, peer in changed.items() if peer and key in keys}
         self._peers, self._keys = peers, keys
-        self._secured = self._secured.change(changed | secured)
-        self.applied = self.applied.change({key: keys[key] if key in secured else None for key in changed})
-        return self._secured
+        self._with_keys = self._with_keys.change(changed | with_keys)
+        self.applied = self.applied.change({key: keys[key] if key in with_keys else None for key in changed})
+        return self._with_keys
 
 
 class InterfacePlanner:
@@ -58,15 +58,15 @@ class InterfacePlanner:
         self.tcp = m.TcpTunnels(view.mesh)
         self._wall = wall
         self._paths = m.PathsChanged(view.mesh)
-        self._seen = m.TunnelsPolled(view.mesh, {})
+        self._last_poll = m.TunnelsPolled(view.mesh, {})
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
         self._state_without_keys: InterfaceState | None = None
         """The last plan, without preshared keys."""
-        self._secured = _PeersWithKeys()
+        self._with_keys = _PeersWithKeys()
         self._planned = PlannedPeers()
         self._hops = Hops(frozenset(), {})
         """How the members are reached, in the last plan."""
-        self._inherited: Mapping[bytes, WgPeer] | None = None
+        self._inherited_peers: Mapping[bytes, WgPeer] | None = None
         """The tunnels that the previous daemon has left, until the members are known."""
         self._static_clients: tuple[Device, ...] = ()
         """All devices (plain WireGuard clients) of this node, including expired ones."""
@@ -84,7 +84,7 @@ class InterfacePlanner:
                 self._paths, self.is_outdated = message, True
                 self._update_states()
             case m.TunnelsPolled():
-                self._seen = message
+                self._last_poll = message
                 self._update_states()
             case m.TcpTunnels():
                 self.is_outdated |= message.accepted != self.tcp.accepted
@@ -121,7 +121,7 @@ class InterfacePlanner:
             self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(dict.fromkeys(gone)))
 
     def _update_states(self) -> None:
-        before, after = self.view, replace(self.view, states=path_states(self._paths, self.tcp, self._seen))
+        before, after = self.view, replace(self.view, states=path_states(self._paths, self.tcp, self._last_poll))
         self.view = after
         self.endpoints.keep_direct_choices(after.direct_candidates)
         self.is_outdated |= (before.silent_peers, before.by_tcp) != (after.silent_peers, after.by_tcp)
@@ -137,7 +137,7 @@ class InterfacePlanner:
             self._set_view(replace(view, static_clients=clients, standby_keys=standby, rekeyed=rekeyed))
 
     def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
-        """Names or routes of the underlay may have changed."""
+        """Choose these peers' endpoints again, because names or routes of the underlay may have changed."""
         self.is_outdated |= self.endpoints.choose_again(peers, self.view, now)
 
     def adopt(self, state: InterfaceState, stats: Mapping[bytes, PeerStats]) -> None:
@@ -148,14 +148,14 @@ class InterfacePlanner:
             self._preshared = replace(self._preshared, keys=keys, own=state.public_key)
         in_session = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
         self.endpoints.adopt({key: each.endpoint for key, each in in_session.items() if each.endpoint is not None})
-        self._inherited = {key: peer for key, peer in state.peers.items() if key in in_session}
+        self._inherited_peers = {key: peer for key, peer in state.peers.items() if key in in_session}
 
     def take_inherited_paths(self) -> list[m.PathsInherited]:
         """Adopt and report the paths that the previous daemon had agreed on: once, as soon as the members are known."""
-        peers = self._inherited
+        peers = self._inherited_peers
         if peers is None or self.view.own not in self.view.members:
             return []
-        self._inherited = None
+        self._inherited_peers = None
         hops = inherited_paths(self.view, peers.values())
         direct = self.wireguard_keys(key for key, hop in hops.items() if key == hop)
         endpoints = {key: peers[wireguard].endpoint for key, wireguard in direct.items()}
@@ -179,18 +179,17 @@ class InterfacePlanner:
         self._hops = self._planned.hops
         self._state_without_keys = state = endpoints.with_keepalives(state, view)
         keys = self._preshared.keys if self._preshared.own == state.public_key else {}
-        return replace(state, peers=self._secured.update(state.peers, keys))
+        return replace(state, peers=self._with_keys.update(state.peers, keys))
 
     def reported_state(self) -> InterfaceState:
-        """The last plan as other actors get it: without preshared keys, and without the peers for reachability
-        tests."""
+        """The last plan for other actors: without preshared keys, and without the peers for reachability tests."""
         state = self._state_without_keys
         assert state is not None, "there has been a plan"
         return replace(state, peers=TrackedMap.of(state.peers).change(dict.fromkeys(self.view.dial_back_keys)))
 
     def report_preshared_keys(self) -> list[m.PresharedApplied]:
         """Report the preshared keys in the last plan, which has been applied."""
-        return [m.PresharedApplied(self.view.mesh, self._secured.applied, self._preshared.version)]
+        return [m.PresharedApplied(self.view.mesh, self._with_keys.applied, self._preshared.version)]
 
     # Queries about the last plan.
 

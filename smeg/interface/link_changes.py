@@ -11,23 +11,24 @@ CHECK_DELAY = 0.5
 
 
 class LinkChanges:
-    def __init__(self, interface: Interface, watch: SetDescriptors) -> None:
+    def __init__(self, interface: Interface, set_descriptors: SetDescriptors) -> None:
         self._interface = interface
-        self._watch = watch
+        self._set_descriptors = set_descriptors
         self._check_at: float | None = None
 
     def listen(self) -> None:
-        """Listen for changes while there is an interface. Call this whenever the interface was created or removed."""
-        self._watch(self._interface.descriptors)
+        """Have the actor poll the netlink sockets. Call this whenever the interface was created or removed."""
+        self._set_descriptors(self._interface.descriptors)
 
     def read_notifications(self, now: float) -> bool:
-        """Read the notifications, and schedule a check if another process has changed something. Returns whether so."""
+        """Return whether another process has changed something, and schedule a check if so."""
         changed = self._interface.has_host_changed()
         if changed and self._check_at is None:
             self._check_at = now + CHECK_DELAY
         return changed
 
     def take_due_check(self, schedule: Schedule) -> bool:
+        """Return True, once, when the scheduled check is due."""
         if not schedule.is_due(self._check_at):
             return False
         self._check_at = None

@@ -119,7 +119,7 @@ class PathMeter:
             self._send(echo)
         # While any route has a lower MTU, each round of requests also checks whether the routes have changed.
         if (echoes and self._route_mtus != {}) or self._paths.sizes() != self._member_mtus:
-            self._set_route_mtus()
+            self._apply_route_mtus()
         members = self._planner.view.members
         quality = {key: each for key, each in self._paths.quality().items() if key in members}
         return [*out, m.PathsMeasured(self._mesh, quality), m.Ipv4MtusChanged(self._mesh, self._ipv4_mtus)]
@@ -141,7 +141,7 @@ class PathMeter:
                 self._paths.answered(key, number, seconds)
         return out
 
-    def _set_route_mtus(self) -> None:
+    def _apply_route_mtus(self) -> None:
         state = self._interface.without_peers()
         if state is not None:
             self._member_mtus = self._paths.sizes()
@@ -197,8 +197,7 @@ class MeasuredPaths:
     def used(
         self, members: Iterable[NodeKey], mtu: int, now: float, relayed: Container[NodeKey] = (), delay: float = 0.0
     ) -> None:
-        """Note traffic with these members. `mtu` is that of the interface. A new `relayed` path waits `delay`
-        longer."""
+        """Note traffic with these members. `mtu` is the interface's. A new `relayed` path waits `delay` longer."""
         if mtu != self._mtu:
             self._mtu = mtu
             self._paths.clear()
@@ -209,12 +208,11 @@ class MeasuredPaths:
                     path.restart()
                 path.is_idle = False
                 path.used_at = now
-            elif self._make_room():
-                self._paths[key] = _Path(
-                    PathMtuSearch(mtu), now, now + RELAYED_DELAY + delay if key in relayed else -inf
-                )
+            elif self._try_make_room():
+                begins_at = now + RELAYED_DELAY + delay if key in relayed else -inf
+                self._paths[key] = _Path(PathMtuSearch(mtu), now, begins_at)
 
-    def _make_room(self) -> bool:
+    def _try_make_room(self) -> bool:
         """If necessary, forget the path that has been idle for the longest time. Returns whether there is room."""
         if len(self._paths) < MAX_MEASURED:
             return True

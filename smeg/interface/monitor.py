@@ -46,7 +46,7 @@ Stats = Mapping[bytes, PeerStats]
 FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
 STANDBY_POLL_SECONDS = 2.0
-"""Between two polls while a device may fail over to this node, if its handshake cannot wake the actor."""
+"""The poll interval while a device may fail over to this node, if its handshake cannot wake the actor."""
 RECENT_MOVE = 300.0
 """Seconds after a new address of this host or its router in which a NAT mapping may be stale."""
 IDLE_FACTOR = 3
@@ -87,14 +87,14 @@ class TunnelMonitor:
         )
         self._meter = PathMeter(interface, planner, underlay, self._margin)
         self._devices = DeviceTunnels(self._mesh, interface, wall)
-        self._watch = descriptors.part()
+        self._set_descriptors = descriptors.part()
         self._is_idle = False
         self._poll_at: float | None = None
         """None if WireGuard is not polled."""
-        self._unreadable_until = 0.0
+        self._retry_read_at = 0.0
         self._planned_by_tcp: Mapping[NodeKey, Endpoint] = {}
         """The members that were reached over TCP when the interface was last updated."""
-        self._served_by_tcp: Mapping[NodeKey, int] = {}
+        self._accepted_tcp_ports: Mapping[NodeKey, int] = {}
         """The local port of each member that has initiated TCP."""
         self._moved_at: float | None = None
         self._outdated = OutdatedEvidence()
@@ -103,7 +103,7 @@ class TunnelMonitor:
         self._detoured: set[NodeKey] = set()
         """The peers that are reached through a third one by agreement."""
         self._down: frozenset[NodeKey] = frozenset()
-        self._returning_until = 0.0
+        self._restarted_member_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
         self._reports = TunnelReports(planner, self._searches, self._own_endpoints)
 
@@ -132,8 +132,8 @@ class TunnelMonitor:
                 # A member may have begun to send its packets over TCP.
                 self.poll_soon(now)
             case m.LivenessChanged():
-                if (self._down - message.down) & self._reports.seen.silent.keys():
-                    self._returning_until = now + RETURN_GRACE
+                if (self._down - message.down) & self._reports.last_report.silent.keys():
+                    self._restarted_member_until = now + RETURN_GRACE
                     self._poll_fast_while_connecting(now)
                 self._down = message.down
             case m.SleptOrMoved():
@@ -149,7 +149,7 @@ class TunnelMonitor:
                     self.handshakes.restart([message.wireguard])
             case m.LinkRestored() if self._planner.view.needs_keepalives:
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
-                self.handshakes.send_keepalives(self._open_tunnels(), now)
+                self.handshakes.send_keepalives(self._tunnels_to_keep_open(), now)
                 # A host that was restarted has lost its session. An unanswered ping shows that.
                 self._meter.ping_host(message.member, now)
                 self.poll_soon(now)
@@ -175,7 +175,7 @@ class TunnelMonitor:
             case m.PeerStatsNeeded():
                 self.poll_soon(now)
 
-    def _open_tunnels(self) -> list[bytes]:
+    def _tunnels_to_keep_open(self) -> list[bytes]:
         """All peers, except relayed ones without a session."""
         relayed = self._planner.relayed_keys()
         stats = self._interface.read_stats() if relayed else {}
@@ -188,7 +188,7 @@ class TunnelMonitor:
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
         detoured = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
-        untested = self._decrypted(detoured - self._detoured - by_tcp.keys())
+        untested = self._with_decrypting_relay(detoured - self._detoured - by_tcp.keys())
         self._detoured = detoured
         self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
@@ -199,13 +199,13 @@ class TunnelMonitor:
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
         """Move the tunnels back to UDP that still send to the local port of a closed tunnel over TCP."""
         interface, still_open = self._interface, tcp.all()
-        closed = {key: port for key, port in self._served_by_tcp.items() if key not in still_open}
-        self._served_by_tcp = tcp.accepted
+        closed = {key: port for key, port in self._accepted_tcp_ports.items() if key not in still_open}
+        self._accepted_tcp_ports = tcp.accepted
         if closed:
             view, stats = self._planner.view, interface.read_stats()
             interface.send_keepalives(drift.at_closed_ports(view, closed, stats, interface.planned))
 
-    def _decrypted(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
+    def _with_decrypting_relay(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
         """The members among these whose packets relays decrypt."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
 
@@ -252,10 +252,10 @@ class TunnelMonitor:
 
     def _poll_fast_while_connecting(self, now: float) -> None:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
-        report, by_tcp = self._reports.seen, self._planner.view.by_tcp
+        report, by_tcp = self._reports.last_report, self._planner.view.by_tcp
         has_left_relay = self.handshakes.former_relays.is_monitored
         is_moving = self._prober.awaits_poll(report.direct_works) or (has_left_relay and not self._is_idle)
-        is_expected = is_moving or now < self._returning_until or self._devices.is_connecting(now)
+        is_expected = is_moving or now < self._restarted_member_until or self._devices.is_connecting(now)
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
             self._poll_by(now + FAST_POLL)
         elif has_left_relay:
@@ -264,9 +264,9 @@ class TunnelMonitor:
             self._poll_by(now + STANDBY_POLL_SECONDS)
 
     def _wake_on_traffic(self, descriptor: int | None) -> None:
-        """With a descriptor, the next packet wakes the actor. So polls can be rare."""
+        """Let the next packet on `descriptor` wake the actor, so that polls can be rare. None turns this off."""
         self._is_idle = descriptor is not None
-        self._watch(() if descriptor is None else (descriptor,))
+        self._set_descriptors(() if descriptor is None else (descriptor,))
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._expect_handshakes(self.handshakes.act(schedule), schedule.now)
@@ -277,7 +277,7 @@ class TunnelMonitor:
             # These parts can act only on fresh counters of WireGuard, so each of their timeouts causes a poll.
             parts = self._searches, self._udp, self._diagnoser.initiator
             poll_at = min(self._poll_at, *(part.next_poll() for part in parts))
-            if schedule.is_due(max(poll_at, self._unreadable_until)):
+            if schedule.is_due(max(poll_at, self._retry_read_at)):
                 out = self._poll(schedule.now)
         return out + self._meter.act(schedule)
 
@@ -286,7 +286,7 @@ class TunnelMonitor:
         self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
         stats = interface.try_read_stats()
         if stats is None:
-            self._unreadable_until = now + FAST_POLL
+            self._retry_read_at = now + FAST_POLL
             return []
         self.port.receive(now)
         addresses = self._underlay.recent_addresses(interface.name)
@@ -296,7 +296,7 @@ class TunnelMonitor:
         answered = self._update_searches(stats, active, in_use, now, has_traffic=bool(addresses))
         answering = self._udp.answering_by_udp
         self._read_udp_answers(stats, now)
-        self._try_again(self._searches.due(now), now)
+        self._retry_handshakes(self._searches.due(now), now)
         self._udp_tester.send_due(stats, now)
         for key in self._udp.answering_by_udp - answering:
             self._begin_large_probes(key, now)
@@ -306,11 +306,11 @@ class TunnelMonitor:
             self._wake_on_traffic(None)
         elif not self._searches.is_busy:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
-        seen = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
-        test_steps = self._diagnoser.poll(stats, seen, in_use, now)
-        diagnoses = self._diagnoses()
-        seen = replace(seen, udp_restored=self._udp_restored, udp_blocked=self._udp.udp_blocked, diagnoses=diagnoses)
-        out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(seen), *test_steps, *devices]
+        polled = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
+        test_steps = self._diagnoser.poll(stats, polled, in_use, now)
+        polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=self._udp.udp_blocked)
+        polled = replace(polled, diagnoses=self._diagnoses())
+        out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
         self._poll_fast_while_connecting(now)
         worked = self._endpoints.note_working(answered, stats, view, now)
@@ -351,7 +351,7 @@ class TunnelMonitor:
         found = self._diagnoser.initiator.diagnoses
         return {key: each for key, each in found.items() if each.cause is not Cause.ANSWERED or key not in untried}
 
-    def _try_again(self, searches: Mapping[bytes, Search], now: float) -> None:
+    def _retry_handshakes(self, searches: Mapping[bytes, Search], now: float) -> None:
         """Restart these tunnels. If a relayed one keeps failing, the idle tunnel with its relay may be the cause. So
         ping the relay: that tells it this node's endpoint, and without a reply its tunnel is suspected."""
         planner = self._planner
@@ -368,8 +368,7 @@ class TunnelMonitor:
         self._update_udp_restored(now)
 
     def _begin_large_probes(self, key: NodeKey, now: float) -> None:
-        """Test with full-size probes whether a member on TCP, which now answers small UDP packets, can return to
-        UDP."""
+        """Send full-size probes to a member on TCP that now answers small UDP packets."""
         view = self._planner.view
         self._diagnoser.initiator.reset(key)
         self._prober.update(now)
@@ -381,7 +380,7 @@ class TunnelMonitor:
         restored = self._planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
         if restored and self.port.is_usable:
             # Large packets have to get through, too. Members of an older version do not answer probes.
-            older = self._decrypted(restored)
+            older = self._with_decrypting_relay(restored)
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()

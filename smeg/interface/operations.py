@@ -87,8 +87,7 @@ def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]
 
 
 def _check_owners(present: InterfaceModel, wanted: InterfaceState, changes: Mapping[bytes, SetPeer]) -> None:
-    """Raises if two peers are to have one prefix. A peer that does not change keeps its prefixes, so at least one of
-    the two is in `changes`."""
+    """Raise `LocalError` if two peers are to have one prefix. At least one of the two would be in `changes`."""
     owners: dict[IPv6Network, bytes] = {}
     for key in changes:
         for prefix in wanted.peers[key].allowed_ips:
@@ -121,22 +120,21 @@ def _set_peers(
     _check_owners(present, wanted, changes)
     holders = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
     losing = {holder for key, holder in holders if holder in changes and holder != key}
-    first: dict[bytes, SetPeer] = {}
+    releases: dict[bytes, SetPeer] = {}
     for key in (key for key in changes if key in losing):
         # This peer first gives up the prefixes that others get. It may have to wait for new ones itself.
         peer = changes[key].peer
         kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)
         reduced = SetPeer(replace(peer, allowed_ips=kept, endpoint=None))
-        first[key] = changes[key] if kept == peer.allowed_ips else reduced
-    return [*first.values(), *(change for key, change in changes.items() if first.get(key) is not change)]
+        releases[key] = changes[key] if kept == peer.allowed_ips else reduced
+    return [*releases.values(), *(change for key, change in changes.items() if releases.get(key) is not change)]
 
 
-def _peer_change(present: WgPeer | None, wanted: WgPeer, last: Endpoint | None) -> SetPeer | None:
-    """The `SetPeer` that turns `present` into `wanted`. None if they are equal, not counting an endpoint learned by
-    roaming."""
+def _peer_change(present: WgPeer | None, wanted: WgPeer, configured: Endpoint | None) -> SetPeer | None:
+    """The `SetPeer` that turns `present` into `wanted`. None if they are equal, or differ only by roaming."""
     if present is None:
         return SetPeer(with_sorted_prefixes(wanted))
-    roamed = wanted.endpoint == last and present.endpoint is not None
+    roamed = wanted.endpoint == configured and present.endpoint is not None
     endpoint = None if roamed or wanted.endpoint == present.endpoint else wanted.endpoint
     same = present.allowed_ips == wanted.allowed_ips or set(present.allowed_ips) == set(wanted.allowed_ips)
     if same and (present.keepalive, present.preshared) == (wanted.keepalive, wanted.preshared) and endpoint is None:

@@ -45,7 +45,7 @@ class PlannedPeers:
         """The peers for the `_neighbours`."""
         self._routed: Mapping[NodeKey, list[IPv6Network]] = {}
         """The prefixes that the routes give to each neighbour."""
-        self._underlay: list[int] = []
+        self._underlay_addresses: list[int] = []
         """The `sorted_ipv6_ints` of the endpoints that the neighbours publish."""
         self._dependencies = _Dependencies()
         self.hops = Hops(frozenset(), {})
@@ -54,22 +54,21 @@ class PlannedPeers:
         """The WireGuard keys of the members that are reached through a relay."""
 
     def update(self, view: View, moved: AbstractSet[NodeKey], choose: ChooseEndpoints) -> InterfaceState | None:
-        """The same as `desired_state`. `moved`: the members for which `choose` may give another endpoint than in the
-        last call."""
+        """Compute the `desired_state`. `moved`: the members for which `choose` may give a new endpoint."""
         if view.own not in view.members:
             self._view = None
             return None
         if view.members.has_key_collisions or view.paths.needs_full_plan:
-            return self._plan_as_a_whole(view, choose)
+            return self._plan_from_scratch(view, choose)
         affected = self._affected(view, moved)
         if affected is None:
             self._clear()
             affected = set(view.members.table)
         if view.members.decrypting_relays and any(map(view.paths.relays.is_decrypted, affected)):
-            return self._plan_as_a_whole(view, choose)
+            return self._plan_from_scratch(view, choose)
         self._view = view
         gone = self._update_hops(view, affected)
-        tables, routed = routes_of(view, self.hops, self._neighbours, self._underlay)
+        tables, routed = routes_of(view, self.hops, self._neighbours, self._underlay_addresses)
         affected |= changed_keys(self._routed, routed)
         self._routed = routed
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
@@ -78,7 +77,7 @@ class PlannedPeers:
         self._peers = self._peers.change({**dict.fromkeys(gone), **peers})
         return with_other_peers(view, self.hops, self._peers, tables)
 
-    def _plan_as_a_whole(self, view: View, choose: ChooseEndpoints) -> InterfaceState | None:
+    def _plan_from_scratch(self, view: View, choose: ChooseEndpoints) -> InterfaceState | None:
         self._clear()
         self.hops = view.hops
         self.relayed_keys = {view.members[key].certified.wireguard for key in view.hops.relayed}
@@ -129,22 +128,22 @@ class PlannedPeers:
         if is_relayed:
             self.relayed_keys.add(member.certified.wireguard)
         for number in sorted_ipv6_ints(member.record.wireguard):
-            insort(self._underlay, number)
+            insort(self._underlay_addresses, number)
 
     def _remove_neighbour(self, key: NodeKey) -> bytes:
         """Returns its WireGuard key."""
         member = self._neighbours.pop(key)
         self.relayed_keys.discard(member.certified.wireguard)
         for number in sorted_ipv6_ints(member.record.wireguard):
-            del self._underlay[bisect_left(self._underlay, number)]
+            del self._underlay_addresses[bisect_left(self._underlay_addresses, number)]
         return member.certified.wireguard
 
 
 def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeKey, ...]:
     """On a peer: the peers whose changes may give this client another path. This node's own key stands for any peer.
 
-    A peer that joins may become the standby relay of a client without a new plan for that client. That does no harm:
-    this node cannot be the standby relay as long as the former one lives."""
+    A client is not recomputed if a joining peer becomes its standby relay in place of another node. That is harmless,
+    because this node cannot become the standby relay while the former one lives."""
     client = view.members.table.get(key)
     if view.is_client or client is None or client.role is not Role.CLIENT:
         return ()

@@ -38,8 +38,7 @@ class TunnelReports:
         self._endpoints = planner.endpoints
         self._searches = searches
         self._own_endpoints = own_endpoints
-        self.seen = m.TunnelsPolled(planner.view.mesh, {})
-        """The last published report."""
+        self.last_report = m.TunnelsPolled(planner.view.mesh, {})
         self.has_reported_traffic = False
 
     def evaluate(
@@ -49,8 +48,8 @@ class TunnelReports:
         proven: AbstractSet[NodeKey],
         now: float,
     ) -> m.TunnelsPolled:
-        """Build the report, and pin members that now send over TCP. `proven`: members that have answered a probe."""
-        planner, view, last = self._planner, self._planner.view, self.seen
+        """Build the report. Also pins the endpoint of members that now send over TCP. `proven` answered a probe."""
+        planner, view, last = self._planner, self._planner.view, self.last_report
         silent = self._endpoints.silences(self._searches.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         for key in ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys():
@@ -74,11 +73,11 @@ class TunnelReports:
 
     def publish(self, report: m.TunnelsPolled) -> list[Message]:
         """The report, if it differs enough from the last one."""
-        last, silent = self.seen, report.silent
-        if replace(report, silent=last.silent) == last and not _differ(silent, last.silent):
+        last, silent = self.last_report, report.silent
+        if replace(report, silent=last.silent) == last and not _has_silence_changed(silent, last.silent):
             return []
-        self.seen = replace(report, own_endpoints=self._own_endpoints() if silent else ())
-        return [self.seen]
+        self.last_report = replace(report, own_endpoints=self._own_endpoints() if silent else ())
+        return [self.last_report]
 
     def _silent_through_relay(self) -> frozenset[NodeKey]:
         failing = {key for key, search in self._searches.pending.items() if search.retries >= RETRIES_BEFORE_REPORT}
@@ -95,7 +94,7 @@ class TunnelReports:
         return [m.TunnelsUsed(view.mesh, active, self._own_endpoints())]
 
 
-def _differ(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Silence]) -> bool:
+def _has_silence_changed(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Silence]) -> bool:
     """Whether the silent tunnels have changed enough for another report."""
     if silent.keys() != before.keys():
         return True

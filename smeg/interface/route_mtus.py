@@ -65,7 +65,7 @@ def ipv6_route_mtus(
 
 
 def _enclosing(prefix: IPv6Network) -> Iterable[IPv6Network]:
-    """This prefix, and the larger ones that the kernel may have in its place (see `desired_state.joined`)."""
+    """This prefix, and the larger ones that the kernel may have in its place (see `desired_state.aggregate`)."""
     yield prefix
     for length in range(prefix.prefixlen - 1, OVERLAY_BITS - 1, -1):
         yield prefix.supernet(new_prefix=length)

@@ -44,9 +44,8 @@ class UdpTester:
         """Send a test packet to a member's published endpoints, and to the one that its tunnel has `used`. Returns
         whether this host has an address of the same family as any of them.
 
-        The member's WireGuard roams to the source of this packet. If that is another port than WireGuard's, a relay
-        drops this node's packets for a moment. But from WireGuard's port, the packet would end a tunnel over TCP too
-        early.
+        The member's WireGuard roams to the packet's source. From another port than WireGuard's, that makes a relay drop
+        this node's packets for a moment. From WireGuard's port, it would end a tunnel over TCP too early.
         """
         member = self._planner.view.members[key]
         # For a tunnel over TCP, nothing else would notice that the member's host name has a new address.
@@ -72,7 +71,7 @@ class UdpTester:
         return [*self._underlay.other_port_answers(), *self._port.take_answers()]
 
     def evaluate(self, stats: Mapping[bytes, PeerStats], answers: list[tuple[Endpoint, bytes]], now: float) -> None:
-        """Find out which members answer by UDP."""
+        """Find out which members answer by UDP, pin their endpoints, and mark all tunnels silent if none does."""
         view, was_blocked = self._planner.view, self._tests.udp_blocked
         ages = [each.age for each in stats.values() if each.age is not None and not is_by_tcp(each.endpoint)]
         if ages:

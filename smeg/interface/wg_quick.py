@@ -16,14 +16,13 @@ from smeg.model.devices.files import MESH_DNS
 KEEPALIVE = 25
 """Seconds. Most NATs keep a mapping for longer than that."""
 ALL_MESHES = "fd00::/8"
-"""The network of each mesh is within this one, also of a mesh that is bridged later."""
+"""Contains the prefix of every mesh, including those that are bridged later."""
 EVERYTHING = ("0.0.0.0/0", "::/0")
 _NO_KEY = "# The private key is missing; add it with --with-private-key"
 
 
 def wg_quick(plan: InterfacePlan, private_key: str | None) -> str:
-    """`plan` is the daemon's description of its interface. `private_key` is in base64. wg-quick derives the routes from
-    AllowedIPs."""
+    """The config file for a copy of the interface that `plan` describes. `private_key` is in base64."""
     mesh = plan["mesh"]
     lines = [
         f"# {_safe(mesh.get('name'))} ({_safe(mesh.get('id'))}), interface {_safe(plan.get('interface'))}:",
@@ -50,7 +49,7 @@ def single_peer_config(
 ) -> str:
     """The config file for a device with a single peer. `added` is the daemon's response to `add-static`, and `plan` the
     interface of that peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
-    mesh, endpoint = plan["mesh"], _endpoint(added.get("endpoints"))
+    mesh, endpoint = plan["mesh"], _first_endpoint(added.get("endpoints"))
     servers = list(dns)
     resolvers = ", ".join(map(_safe, (*servers, f"{mesh.get('name')}.{zone}")))
     addresses = [f"{_safe(added.get('address'))}/128"]
@@ -110,11 +109,12 @@ class DeviceFile(Struct, frozen=True):
         return "\n".join([*map(_safe, lines), ""])
 
 
-def _endpoint(endpoints: list[str] | None) -> str:
-    """The first endpoint, because a file for a phone has room for one."""
+def _first_endpoint(endpoints: list[str] | None) -> str:
+    """A config file has room for only one endpoint per peer."""
     return endpoints[0] if endpoints else ""
 
 
 def _safe(value: object) -> str:
+    """Replace control characters with "?"."""
     text = str(value)
     return "".join(each if each.isprintable() else "?" for each in text)

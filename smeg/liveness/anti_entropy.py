@@ -27,7 +27,7 @@ REPAIR_INTERVAL = 5.0
 STRAY_CLIENT_INTERVAL = 0.5
 """Seconds between two repairs with a stray client: one that sends heartbeats here, but belongs to other peers."""
 MAX_UNMONITORED = 1024
-"""Unmonitored members whose last repair is remembered. The work budget limits all repairs together."""
+"""The most unmonitored members with a rate limit. The work budget limits all repairs together."""
 
 
 class Mismatches:
@@ -74,7 +74,7 @@ class AntiEntropy:
         self._root_changed_at = now
 
     def update(self) -> None:
-        """Call this after the monitored members have changed."""
+        """Forget the members that this node no longer monitors (gets heartbeats from)."""
         self._root_mismatches.keep_only(self._probes.monitored)
         self._state_mismatches.keep_only(self._probes.monitored)
 
@@ -92,8 +92,8 @@ class AntiEntropy:
             # The sender believes that this node monitors it, so it has missed some joins or failures.
             differs = beat.root != self.root and now > self._root_changed_at + wait
             repair_root = differs and self._root_repairs.take(sender, now)
-            lacks_failures = self._recipients.is_stray_client(sender) and beat.states != self._states.digest
-            repair_states = lacks_failures and self._state_repairs.take(sender, now)
+            misses_reports = self._recipients.is_stray_client(sender) and beat.states != self._states.digest
+            repair_states = misses_reports and self._state_repairs.take(sender, now)
         else:
             return []
         out: list[Message] = []

@@ -2,7 +2,7 @@
 
 - The failure detector: `heartbeat_schedule` sends heartbeats, `probes` pings the members whose heartbeats are missing,
   and `failure_detector` declares a member dead when a quorum of its observers (the peers that monitor it) suspects it.
-- The refresh, a mesh-wide roll call in numbered rounds (epochs): `leader` decides when an epoch starts, and `epochs`
+- A mesh-wide roll call in numbered rounds (epochs): `leader` decides when an epoch starts, and `epochs`
   spreads the answers. A member that misses three epochs in a row is pruned.
 
 Both write their results into `member_states`, and `reports` publishes these to the other actors. `lag` measures how far
@@ -47,7 +47,7 @@ from smeg.wire import PayloadKind, pack, unpack
 UPDATE_EVERY = 0.05
 """Seconds between two updates of the recipients. When many members fail at once, the reports arrive one by one."""
 UPDATE_PAUSE_PER_MEMBER = 0.0003
-"""Further seconds between two such updates, for each monitored member: see `Probes.pause`."""
+"""Further seconds between two such updates, for each monitored member: see `Probes.scan_pause`."""
 PAUSE_THRESHOLD = 1.4
 """If a timer is late by more seconds than this, the process was paused: stopped, suspended or overloaded."""
 MAX_TIMER_DELAY = 0.05
@@ -69,7 +69,7 @@ class Heartbeat(Scheduled):
         self._has_heartbeats = detection.fast
         self._random = random
         self._states = states = MemberStates(detection.restart_grace)
-        self._refresh = refresh = RollCall(own, detection.interval)
+        self._roll_call = roll_call = RollCall(own, detection.interval)
         self._lag_monitor = lag_monitor = LagMonitor(mesh)
         budget = WorkBudget(lag_monitor)
         grace = GracePeriods(detection.suspect_after, dead_for)
@@ -77,17 +77,17 @@ class Heartbeat(Scheduled):
         self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
-        self._pruner = pruner = Pruner(refresh, states, probes)
-        self._leadership = Leadership(own, refresh, states, isolation, recipients, pruner, random, detection.fast)
-        self._hiding = HiddenMembers(own, detection.hide_after, dead_for, refresh, states, recipients, random)
+        self._pruner = pruner = Pruner(roll_call, states, probes)
+        self._leadership = Leadership(own, roll_call, states, isolation, recipients, pruner, random, detection.fast)
+        self._hiding = HiddenMembers(own, detection.hide_after, dead_for, roll_call, states, recipients, random)
         self._epochs = Epochs(
-            own, refresh, states, self._leadership, recipients, probes, pruner, random, detection.fast
+            own, roll_call, states, self._leadership, recipients, probes, pruner, random, detection.fast
         )
-        self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
+        self._dissemination = Dissemination(own, roll_call, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
         self._beats = HeartbeatSchedule(recipients, probes)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
-        self._reports = LivenessReports(mesh, states, refresh)
+        self._reports = LivenessReports(mesh, states, roll_call)
         self._inputs: tuple[object, ...] = ()
         """The members and their states at the last update of the recipients."""
         self._updated_at = -UPDATE_EVERY
@@ -112,8 +112,9 @@ class Heartbeat(Scheduled):
                 return self._receive_from((message.sender,), message.payload, message.arrived_at or now, now)
             case m.HeartbeatsReceived():
                 return self._receive_from(message.senders, message.payload, message.arrived_at or now, now)
-            case m.CaughtUp() if self._lag_monitor.try_finish_barrier(message, now):
-                return self._evaluate(message, now)
+            case m.CaughtUp():
+                is_awaited = self._lag_monitor.try_finish_barrier(message, now)
+                return self._run_timeouts(message, now) if is_awaited else []
             case m.MembersChanged():
                 self._set_members(message, now)
                 return [] if message.initial_sync.is_awaited else self._hiding.documents_complete(now)
@@ -124,8 +125,8 @@ class Heartbeat(Scheduled):
             case m.HostProbeAnswered():
                 self._detector.host_answered(message.member, now)
             case m.SleptOrMoved():
-                self._reports.excuse(SILENCE_SECONDS, now)
-                self._dissemination.alarm.excuse(now)
+                self._reports.discount_silence(SILENCE_SECONDS, now)
+                self._dissemination.alarm.suppress(now)
                 if message.has_slept:
                     self._reports.woke_up()
             case m.LinkRefused() if self._has_heartbeats:
@@ -187,12 +188,12 @@ class Heartbeat(Scheduled):
             is_behind = now > self._lag_monitor.read_until(now) + HEARTBEAT_INTERVAL
             if is_behind or not self._recipients.try_spend_on(sender, Cost.PING, now):
                 return []
-        # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
-        return [self._recipients.send(sender, pack(PayloadKind.PONG, [])), *self._lag_monitor.catch_up(now)]
+        # The sender may have missed a heartbeat because this node is late. The barrier measures the delay.
+        return [self._recipients.send(sender, pack(PayloadKind.PONG, [])), *self._lag_monitor.send_barrier(now)]
 
     def _receive_beats(self, senders: Sequence[NodeKey], data: bytes, arrived_at: float, now: float) -> list[Message]:
         beat = HeartbeatMessage.unpack(data)
-        self._refresh.validate_epoch(beat.epoch)
+        self._roll_call.validate_epoch(beat.epoch)
         lag, out = self._lag_monitor.lag(now), list[Message]()
         if lag and self._recipients.own_clients:
             # A heartbeat also proves that this node's link works. Unlike a pong, it never queues behind others.
@@ -207,12 +208,8 @@ class Heartbeat(Scheduled):
 
     def _reply_to_beat(self, sender: NodeKey, beat: HeartbeatMessage, now: float) -> list[Message]:
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
-        is_metered = self._recipients.is_metered_client(sender)
-        if (
-            is_metered
-            and beat.states != self._states.digest
-            and self._recipients.try_spend_on(sender, Cost.HISTORY, now)
-        ):
+        is_metered, is_outdated = self._recipients.is_metered_client(sender), beat.states != self._states.digest
+        if is_metered and is_outdated and self._recipients.try_spend_on(sender, Cost.HISTORY, now):
             # A metered client gets no answers to epochs otherwise, and so would not learn that a member is back.
             out.append(self._epochs.send_history(sender))
         is_stray = self._recipients.is_stray_client(sender)
@@ -234,10 +231,10 @@ class Heartbeat(Scheduled):
             clients = (key for key in self._probes.monitored if not members.rings.is_peer(key))
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
         self._recipients.set_members(members)
-        # Answers to epochs refer to a member list that all nodes share, and older releases never shorten it.
+        # Answers to epochs refer to a member list that all nodes share. Older releases keep collected members on it.
         forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
-        self._refresh.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
+        self._roll_call.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
         if ranks is before.ranks:
             return
         moves = ranks.since(before.ranks)
@@ -295,12 +292,12 @@ class Heartbeat(Scheduled):
             return
         late, self._deadline = now - self._deadline, None
         self._lag_monitor.timer_was_late(late, now)
-        if late > min(PAUSE_THRESHOLD, SILENT_EPOCHS * self._refresh.interval):
-            self._reports.excuse(late, now)
-            self._refresh.discount_pause(late)
+        if late > min(PAUSE_THRESHOLD, SILENT_EPOCHS * self._roll_call.interval):
+            self._reports.discount_silence(late, now)
+            self._roll_call.discount_pause(late)
             self._leadership.discount_pause(late, now)
 
-    def _is_cut_off(self, now: float) -> bool:
+    def _may_be_cut_off(self, now: float) -> bool:
         """Whether the silence of others may be the fault of this peer's own link."""
         return self._recipients.is_peer and not self._local_health.works(self._lag_monitor.working_time(now))
 
@@ -315,8 +312,8 @@ class Heartbeat(Scheduled):
         out += self._reports.report_isolation(self._reachability(), schedule)
         out += self._update_recipients(schedule)
         out += self._reports.report_peer_lag(self._probes.monitored_peers)
-        if not self._lag_monitor.awaits_barrier and self._poll_evaluation_due(schedule):
-            out += self._lag_monitor.catch_up(schedule.now)
+        if not self._lag_monitor.awaits_barrier and self._poll_timeouts_due(schedule):
+            out += self._lag_monitor.send_barrier(schedule.now)
         return out
 
     def _reachability(self) -> Reachability:
@@ -328,27 +325,27 @@ class Heartbeat(Scheduled):
         are_pruned = all(self._states.is_pruned(key) or key == self._own for key in sources)
         return Reachability.SILENT if are_silent or are_pruned else Reachability.ALIVE
 
-    def _poll_evaluation_due(self, schedule: Schedule) -> bool:
+    def _poll_timeouts_due(self, schedule: Schedule) -> bool:
         times = (self._pruner.due_at, self._states.next_expiry)
         if any(map(schedule.is_due, times)):
             return True
-        return self._has_heartbeats and self._detector.poll_check_due(schedule, self._is_cut_off(schedule.now))
+        return self._has_heartbeats and self._detector.poll_check_due(schedule, self._may_be_cut_off(schedule.now))
 
-    def _evaluate(self, answer: m.CaughtUp, now: float) -> list[Message]:
+    def _run_timeouts(self, answer: m.CaughtUp, now: float) -> list[Message]:
         """Run the timeouts. That is safe only now that this node has sent and read all queued messages."""
         read_until = answer.read_until or answer.asked_at
         self._probes.note_other_traffic(answer.heard, read_until)
         self._states.expire(read_until)
         self._pruner.prune_due(read_until, self._lag_monitor.lag(now), now)
-        return self._detector.check(read_until, self._is_cut_off(now), now) if self._has_heartbeats else []
+        return self._detector.check(read_until, self._may_be_cut_off(now), now) if self._has_heartbeats else []
 
     def _own_beat(self, lag: float) -> bytes:
-        beat = HeartbeatMessage(self._refresh.epoch, self._anti_entropy.root, self._states.digest, lag)
+        beat = HeartbeatMessage(self._roll_call.epoch, self._anti_entropy.root, self._states.digest, lag)
         return beat.pack(PayloadKind.BEAT.value)
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
         now, lag = schedule.now, self._lag_monitor.lag(schedule.now)
-        self._beats.note_epoch(self._refresh.epoch, now)
+        self._beats.note_epoch(self._roll_call.epoch, now)
         if not self._beats.is_due(schedule):
             second_half = self._beats.take_second_half(schedule)
             return self._recipients.send_all(second_half, self._own_beat(lag)) if second_half else []
@@ -360,10 +357,10 @@ class Heartbeat(Scheduled):
             out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(lag)))
         self._isolation.update(self._probes.silent_fraction(self._lag_monitor.read_until(now), SILENT_AFTER), now)
         if self._isolation.is_active:
-            self._dissemination.alarm.excuse(now)
+            self._dissemination.alarm.suppress(now)
         if len(self._probes.monitored) > FEW_MONITORED or (lag and self._recipients.is_peer):
             # This measures the lag even while nobody is silent.
-            out += self._lag_monitor.catch_up(now)
+            out += self._lag_monitor.send_barrier(now)
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:

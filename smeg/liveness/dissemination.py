@@ -33,49 +33,49 @@ REPORTS_PER_UNIT = 4
 
 class Dissemination:
     def __init__(
-        self, own: NodeKey, refresh: RollCall, states: MemberStates, recipients: Recipients, epochs: Epochs
+        self, own: NodeKey, roll_call: RollCall, states: MemberStates, recipients: Recipients, epochs: Epochs
     ) -> None:
         self._own = own
-        self._refresh = refresh
+        self._roll_call = roll_call
         self._states = states
         self._recipients = recipients
         self._epochs = epochs
         self._queue: dict[NodeKey, tuple[StateUpdate, NodeKey | None]] = {}
         """By member: the update to flood, and the neighbour from which it came."""
         self._flooded_at = -FLOOD_EVERY
-        self._for_clients: dict[NodeKey, StateUpdate] = {}
+        self._client_queue: dict[NodeKey, StateUpdate] = {}
         """By member: the update that this peer's clients still have to get."""
         self._clients_paused_until = 0.0
         self._recent: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: when its latest update came, and the update. The oldest is the first."""
         self._partition_until = 0.0
-        self._learning_until = 0.0
+        self._startup_until = 0.0
         self._early_reports: dict[NodeKey, StateUpdate] = {}
         """This node's own reports from its first epochs, in which it may not know the members' incarnations."""
         self._damping = FlapDamping()
         self.alarm = FalseDeathAlarm()
 
     def begin(self, now: float) -> None:
-        self._learning_until = now + SILENT_EPOCHS * self._refresh.interval
+        self._startup_until = now + SILENT_EPOCHS * self._roll_call.interval
 
     def forget(self, member: NodeKey) -> None:
         self._damping.forget(member)
         self._early_reports.pop(member, None)
 
     def update(self, now: float) -> None:
-        """Call this after the states of members have changed, perhaps by an answer to an epoch."""
+        """Tell flap damping who is back, and detect a partition. Call this after member states have changed."""
         for member in self._damping.recently_reported(now):
             if member not in self._states.offline and not self._damping.is_held(member):
-                self._damping.refuted(member, now)
+                self._damping.note_alive(member, now)
         if len(self._states.offline) > PARTITION_THRESHOLD:
-            self._partition_until = now + 2 * self._refresh.interval
+            self._partition_until = now + 2 * self._roll_call.interval
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         for update in self._damping.take_expired(schedule):
             self._apply(update, None, now)
         out = self._flood(now) if self._queue and schedule.is_due(self._flooded_at + FLOOD_EVERY) else []
-        if self._for_clients and schedule.is_due(self._clients_paused_until):
+        if self._client_queue and schedule.is_due(self._clients_paused_until):
             out += self._flood_clients(now)
         self.alarm.update(self._recipients.members, now)
         return out
@@ -84,27 +84,27 @@ class Dissemination:
 
     def declare(self, member: NodeKey, state: MemberState, now: float) -> list[Message]:
         """Apply and flood the state on which the observers of a member agree."""
-        report = StateUpdate(member, self._states.incarnation(member), self._refresh.epoch, state)
-        if not report.incarnation and now < self._learning_until:
+        report = StateUpdate(member, self._states.incarnation(member), self._roll_call.epoch, state)
+        if not report.incarnation and now < self._startup_until:
             self._early_reports[member] = report
         if not self._try_hold_back(report, None, now):
             self._apply(report, None, now)
         return self._flood(now)
 
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
-        """Raises `RemoteError`."""
+        """Merge, refute or forward the updates in a message. Raises `RemoteError`."""
         out: list[Message] = []
         missed_refutations: list[StateUpdate] = []
         for raw in items:
             if self._states.is_duplicate(raw):
                 continue
             update = self._states.with_known_incarnation(read_update(raw))
-            self._refresh.validate_epoch(update.epoch)
+            self._roll_call.validate_epoch(update.epoch)
             if (refutation := self._states.refutation_of(update)) is not None:
                 missed_refutations.append(refutation)
             elif update.member == self._own:
                 out += self._refute(update, sender, now)
-            elif (report := self._take_renewed_report(update, sender)) is not None:
+            elif (report := self._reissue_early_report(update, sender)) is not None:
                 self._states.merge(report, now, self._is_outdated(report))
                 out += self._send([report.member], [report])
             elif self._is_plausible(update) and not self._try_hold_back(update, sender, now):
@@ -115,10 +115,10 @@ class Dissemination:
             out += self._send([sender], missed_refutations)
         return out + self._flood(now)
 
-    def _take_renewed_report(self, update: StateUpdate, sender: NodeKey) -> StateUpdate | None:
-        """If `update` refutes one of the `_early_reports`, return that report with the incarnation of `update`. A
-        forwarded refutation may predate this node's start, and a member that is really alive refutes the report
-        again."""
+    def _reissue_early_report(self, update: StateUpdate, sender: NodeKey) -> StateUpdate | None:
+        """If `update` refutes one of the `_early_reports`, remove that report and return it with `update`'s
+        incarnation. A forwarded refutation may predate this node's start. A member that is really alive refutes the
+        report again."""
         report = self._early_reports.pop(update.member, None) if update.state is MemberState.ALIVE else None
         if report is None or report is not self._states.failure_reports.get(update.member):
             return None
@@ -127,19 +127,20 @@ class Dissemination:
         return StateUpdate(update.member, update.incarnation, report.epoch, report.state)
 
     def _is_plausible(self, update: StateUpdate) -> bool:
-        """An update from an epoch far ahead would win against all true ones. A metered client lags further behind."""
-        extra = round(METERED_TIMEOUT / self._refresh.interval) if self._recipients.is_metered else 0
-        return update.member in self._recipients.members and update.epoch <= self._refresh.epoch + KEPT_EPOCHS + extra
+        """Whether the update is about a member, and not from an epoch so far ahead that it would beat all true ones."""
+        # A client on a metered link learns of new epochs late.
+        extra = round(METERED_TIMEOUT / self._roll_call.interval) if self._recipients.is_metered else 0
+        return update.member in self._recipients.members and update.epoch <= self._roll_call.epoch + KEPT_EPOCHS + extra
 
     def _is_outdated(self, update: StateUpdate) -> bool:
-        return self._refresh.answered_after(update.member, update.last_epoch_alive)
+        return self._roll_call.answered_after(update.member, update.last_epoch_alive)
 
     def _apply(self, update: StateUpdate, source: NodeKey | None, now: float) -> None:
         if self._states.merge(update, now, self._is_outdated(update)):
             if update.state is MemberState.ALIVE:
                 # The member could not answer the epochs in which it was dead.
-                self._refresh.excuse(update.member)
-                self._damping.refuted(update.member, now)
+                self._roll_call.exempt(update.member)
+                self._damping.note_alive(update.member, now)
             self._enqueue(update, source, now)
 
     def _try_hold_back(self, update: StateUpdate, source: NodeKey | None, now: float) -> bool:
@@ -162,10 +163,10 @@ class Dissemination:
         self.alarm.count(sender, update.raw, now)
         after_partition = len(self._states.offline) > PARTITION_THRESHOLD or now < self._partition_until
         # This node's answer to a later epoch refutes the update, but the newest answer may need a whole interval.
-        answered = self._refresh.epoch if after_partition else self._refresh.epoch - 1
+        answered = self._roll_call.epoch if after_partition else self._roll_call.epoch - 1
         if answered > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
             return []
-        epoch = max(self._refresh.epoch, update.epoch)
+        epoch = max(self._roll_call.epoch, update.epoch)
         if update.state is MemberState.DEAD and after_partition:
             # One epoch, which all members answer, costs less than a flood for each of them.
             return self._epochs.enter(epoch + 1, self._own, now)
@@ -187,7 +188,7 @@ class Dissemination:
         self._recent.pop(update.member, None)
         self._recent[update.member] = (now, update)
         if self._states.would_prune(update):
-            self._damping.reported(update.member, now)
+            self._damping.note_report(update.member, now)
 
     def _expire_recent(self, now: float) -> None:
         while self._recent:
@@ -204,19 +205,19 @@ class Dissemination:
         self._queue = {}
         self._flooded_at = now
         sources = {source for _, source in queued}
-        self._for_clients.update((update.member, update) for update, _ in queued)
+        self._client_queue.update((update.member, update) for update, _ in queued)
         to = [key for key in self._recipients.flood_targets() if sources != {key}]
         return self._send(to, [update for update, _ in queued]) + self._flood_clients(now)
 
     def _flood_clients(self, now: float) -> list[Message]:
         if now < self._clients_paused_until:
             return []
-        updates, self._for_clients = list(self._for_clients.values()), {}
+        updates, self._client_queue = list(self._client_queue.values()), {}
         self._clients_paused_until = now + self._recipients.flood_pause
         return self._send(self._recipients.own_clients, updates)
 
     def send_recent(self, new_neighbours: Sequence[NodeKey], now: float) -> list[Message]:
-        """When many members fail at once, a node may have no live neighbour for a moment, and miss the flood."""
+        """Send new neighbours the recent updates, because they may have had no live neighbour during the flood."""
         self._expire_recent(now)
         return self._send(new_neighbours, [update for _, update in self._recent.values()]) if new_neighbours else []
 

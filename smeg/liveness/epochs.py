@@ -1,4 +1,4 @@
-"""Runs the refresh, a mesh-wide roll call: gossips each round (epoch) and its answers, and finds who has not answered.
+"""Runs the mesh-wide roll call: gossips each round (epoch) and its answers, and finds who has not answered.
 
 1. A peer that learns of a new epoch answers it, also on behalf of its live clients, and floods it at once.
 2. It collects answers for a short time, and forwards them to two peers. Clients get them with the next epoch.
@@ -8,7 +8,7 @@
 
 A client sends its peers only the answers that their messages lack. That is usually nothing, but it connects two peers
 that cannot reach each other. A heartbeat also counts as an answer, because a live member's answer may be late.
-`refresh` stores the answers as bitmaps, indexed by each member's *rank*, and `leader` decides when an epoch starts.
+`roll_call` stores the answers as bitmaps, indexed by each member's *rank*, and `leader` decides when an epoch starts.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Epochs:
     def __init__(
         self,
         own: NodeKey,
-        refresh: RollCall,
+        roll_call: RollCall,
         states: MemberStates,
         leadership: Leadership,
         recipients: Recipients,
@@ -53,7 +53,7 @@ class Epochs:
         has_heartbeats: bool,
     ) -> None:
         self._own = own
-        self._refresh = refresh
+        self._roll_call = roll_call
         self._states = states
         self._leadership = leadership
         self._recipients = recipients
@@ -61,7 +61,7 @@ class Epochs:
         self._pruner = pruner
         self._has_heartbeats = has_heartbeats
         self._random = random
-        self._unsent: set[int] = set()
+        self._unforwarded_epochs: set[int] = set()
         """The epochs with answers that have not been forwarded yet."""
         self._forward_at: float | None = None
         self._forward_to_all = False
@@ -73,29 +73,29 @@ class Epochs:
         self._offline_bits_cache: tuple[object, int] = (None, 0)
 
     def begin(self, now: float) -> None:
-        self._announce_at = now + self._random.uniform(0, self._refresh.interval)
+        self._announce_at = now + self._random.uniform(0, self._roll_call.interval)
 
     # Receiving.
 
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """Merge the answers that another member has collected. Raises `RemoteError`."""
         epoch, tag, answers = read(items)
-        self._refresh.validate_epoch(epoch)
+        self._roll_call.validate_epoch(epoch)
         is_attached = self._recipients.is_attached(sender)
         # Between a client and its peer, heartbeats carry the epoch. So an old epoch means only that a queue was long.
-        is_behind = epoch < self._refresh.epoch - (SILENT_EPOCHS if is_attached and self._has_heartbeats else 0)
+        is_behind = epoch < self._roll_call.epoch - (SILENT_EPOCHS if is_attached and self._has_heartbeats else 0)
         out = self.enter_if_new(epoch, sender, now)
-        new_answers = self._refresh.merge(tag, answers) + self._refresh.add_answer(sender, epoch)
+        new_answers = self._roll_call.merge(tag, answers) + self._roll_call.add_answer(sender, epoch)
         self._note_new_answers(new_answers, sender, now)
         if (is_behind or not answers) and self._recipients.try_reserve_reply(sender, now):
             return [*out, self.send_history(sender)] if is_behind else out + self._send_last_two([sender])
-        is_incomplete = answers and not self._forwards(sender) and self._refresh.is_incomplete(epoch, tag, answers)
+        is_incomplete = answers and not self._forwards(sender) and self._roll_call.is_incomplete(epoch, tag, answers)
         return out + self._send_last_two([sender]) if is_incomplete and not self._recipients.is_metered else out
 
     def heartbeat_received(self, sender: NodeKey, epoch: int, now: float) -> list[Message]:
         out = self.enter_if_new(epoch, sender, now)
         if not self._recipients.is_own_client(sender):
-            self._note_new_answers(self._refresh.add_answer(sender, epoch), sender, now)
+            self._note_new_answers(self._roll_call.add_answer(sender, epoch), sender, now)
         return out
 
     def _forwards(self, source: NodeKey) -> bool:
@@ -111,25 +111,25 @@ class Epochs:
 
     def enter_if_new(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
         """Enter the epoch that the member `source` is in, if it is new and the rate limit allows."""
-        return self.enter(epoch, source, now) if self._refresh.try_admit(epoch, now) else []
+        return self.enter(epoch, source, now) if self._roll_call.try_admit(epoch, now) else []
 
     def enter(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
         """Answer a new epoch, and flood it."""
-        recipients, interval = self._recipients, self._refresh.interval
+        recipients, interval = self._recipients, self._roll_call.interval
         self._leadership.epoch_began(epoch, now)
-        self._refresh.enter(epoch, now, self._vouched_for(now))
+        self._roll_call.enter(epoch, now, self._vouched_for(now))
         self._states.apply_answer(self._own, epoch)
         out: list[Message] = [m.EpochSeen(recipients.mesh, epoch)]
         if recipients.is_metered:
             return out
         if self._has_heartbeats:
             self._announce_at = now + self._leadership.epoch_interval(now + 2 * interval) + interval
-        self._fetch_at, self._has_fetched = now + FETCH_AFTER * self._refresh.grace, False
+        self._fetch_at, self._has_fetched = now + FETCH_AFTER * self._roll_call.grace, False
         if self._forwards(source):
             self._forward_soon(epoch, now)
             out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
         if self._leadership.epoch_interval(now + 2 * interval) > interval or self._missing_twice():
-            self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._refresh.grace)
+            self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._roll_call.grace)
         return out
 
     def _vouched_for(self, now: float) -> list[NodeKey]:
@@ -137,17 +137,17 @@ class Epochs:
         if not (self._recipients.is_peer and self._has_heartbeats):
             return []
         # A client that was never heard may be long dead, so it is vouched for only just before it would be pruned.
-        in_danger = set(self._refresh.keys(self._missing_twice()))
+        nearly_pruned = set(self._roll_call.keys(self._missing_twice()))
         vouched = self._probes.lagging_but_recently_heard(now)
         for key in self._recipients.own_clients:
             client = self._probes.monitored[key]
-            if key not in self._states.offline and not client.is_silent and (client.was_heard or key in in_danger):
+            if key not in self._states.offline and not client.is_silent and (client.was_heard or key in nearly_pruned):
                 vouched.append(key)
         return vouched
 
     def _missing_twice(self) -> int:
         """The members that are thought alive and have missed the last two epochs, as bits by rank."""
-        return self._refresh.missing_twice() & ~self._offline_bits()
+        return self._roll_call.missing_twice() & ~self._offline_bits()
 
     def _send_to_clients_at(self, time: float) -> None:
         if self._recipients.clients():
@@ -155,45 +155,45 @@ class Epochs:
 
     def _revive(self, epoch: int, bits: int) -> None:
         """Bring the offline members among those that have answered an epoch back online."""
-        for key in self._refresh.keys(bits & self._offline_bits()):
+        for key in self._roll_call.keys(bits & self._offline_bits()):
             if self._states.apply_answer(key, epoch):
                 # The answer may be old, and the member may not have had time to answer later epochs.
-                self._refresh.excuse(key)
+                self._roll_call.exempt(key)
                 # A partition may be ending, and everybody should learn that soon.
                 self._forward_to_all = True
 
     def _offline_bits(self) -> int:
         """The members that are offline, as bits by rank."""
-        inputs = (self._states.version, self._refresh.ranks)
+        inputs = (self._states.version, self._roll_call.ranks)
         if self._offline_bits_cache[0] != inputs:
-            self._offline_bits_cache = (inputs, self._refresh.ranks.bits(self._states.offline))
+            self._offline_bits_cache = (inputs, self._roll_call.ranks.bits(self._states.offline))
         return self._offline_bits_cache[1]
 
     # Time.
 
     def act(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
-        """A client on a metered link does nothing here. Its peers answer for it, and send it the failures."""
+        """Run the timers. A client on a metered link has none: its peers answer for it, and send it the failures."""
         if self._recipients.is_metered:
             return []
         now = schedule.now
-        out = self.enter(self._refresh.epoch + 1, self._own, now) if self._leadership.poll_epoch_due(schedule) else []
+        out = self.enter(self._roll_call.epoch + 1, self._own, now) if self._leadership.poll_epoch_due(schedule) else []
         if schedule.is_due(self._forward_at):
             out += self._forward_batch(now)
         if schedule.is_due(self._to_clients_at):
             self._to_clients_at = None
             out += self._send_to_clients()
         if schedule.is_due(self._fetch_at):
-            out += self._fetch(now)
+            out += self._request_missing(now)
         if schedule.is_due(self._announce_at):
             out += self._announce(now)
-        if schedule.is_due(self._refresh.next_check_at()):
-            self._find_silent(now)
+        if schedule.is_due(self._roll_call.next_check_at()):
+            self._prune_absent(now)
         return out + self._reconnect(schedule, hidden)
 
-    def _find_silent(self, now: float) -> None:
-        epoch = self._refresh.take_epoch_to_check(now)
-        silent, epochs = self._refresh.silent(epoch), range(epoch - SILENT_EPOCHS + 1, epoch + 1)
-        if not self._recipients.is_peer and not self._refresh.were_answered(epochs):
+    def _prune_absent(self, now: float) -> None:
+        epoch = self._roll_call.take_epoch_to_check(now)
+        silent, epochs = self._roll_call.silent(epoch), range(epoch - SILENT_EPOCHS + 1, epoch + 1)
+        if not self._recipients.is_peer and not self._roll_call.were_answered(epochs):
             # This client reached no peer in that time, and only peers could send it the answers of other clients.
             silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
         self._pruner.add(silent, epochs.start, epoch, now)
@@ -201,40 +201,40 @@ class Epochs:
     # Sending.
 
     def _forward_soon(self, epoch: int, now: float) -> None:
-        self._unsent.add(epoch)
+        self._unforwarded_epochs.add(epoch)
         if self._forward_at is None:
-            self._forward_at = now + self._refresh.batch_time
+            self._forward_at = now + self._roll_call.batch_time
 
     def _forward_batch(self, now: float) -> list[Message]:
-        epochs, self._unsent = self._unsent, set()
+        epochs, self._unforwarded_epochs = self._unforwarded_epochs, set()
         self._forward_at = None
         to = self._recipients.for_answers()
         if not self._forward_to_all:
-            return self._send(self._random_few(to), epochs)
+            return self._send(self._sample(to), epochs)
         self._forward_to_all = False
         self._send_to_clients_at(now + self._recipients.flood_pause)
         return self._send(to, epochs)
 
-    def _fetch(self, now: float) -> list[Message]:
+    def _request_missing(self, now: float) -> list[Message]:
         """Request the missing answers of live members, as long as they would still come in time."""
-        refresh = self._refresh
+        roll_call = self._roll_call
         if not (self._missing_twice() or self._leadership.is_challenge_open()):
             self._fetch_at = None
             return []
-        again = now + FETCH_EVERY * refresh.grace
-        self._fetch_at = again if again < refresh.answers_due_at() else None
+        again = now + FETCH_EVERY * roll_call.grace
+        self._fetch_at = again if again < roll_call.answers_due_at() else None
         # Some of an isolated client's candidates may be gone, and a bad random pick must not get the leader pruned.
         asks_all = self._has_fetched and not self._recipients.is_peer and self._leadership.is_challenge_open()
         self._has_fetched = True
         candidates = self._recipients.for_answers()
-        return self._recipients.send_all(candidates if asks_all else self._random_few(candidates), refresh.request())
+        return self._recipients.send_all(candidates if asks_all else self._sample(candidates), roll_call.request())
 
     def _announce(self, now: float) -> list[Message]:
         """No epoch has come. Send the newest one to a random neighbour, which replies if it knows a later one. This
-        also connects a client to its peers, so that the refresh does not depend on heartbeats."""
+        also connects a client to its peers, so that the roll call does not depend on heartbeats."""
         self._announce_at = now + self._leadership.epoch_interval(now)
         neighbours = self._recipients.without_metered(self._recipients.neighbours)
-        return self._send([self._random.choice(neighbours)], {self._refresh.epoch}) if neighbours else []
+        return self._send([self._random.choice(neighbours)], {self._roll_call.epoch}) if neighbours else []
 
     def _reconnect(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
@@ -253,23 +253,23 @@ class Epochs:
             return []
         return [self.send_history(self._random.choice(peers))]
 
-    def _random_few(self, candidates: list[NodeKey]) -> list[NodeKey]:
+    def _sample(self, candidates: list[NodeKey]) -> list[NodeKey]:
         return self._random.sample(candidates, min(FAN_OUT, len(candidates)))
 
     def send_history(self, to: NodeKey) -> m.SendMember:
         """Send the answers to all remembered epochs to a member that was away."""
-        return self._recipients.send(to, self._refresh.history())
+        return self._recipients.send(to, self._roll_call.history())
 
     def _send_to_clients(self) -> list[Message]:
-        """A busy peer may need longer than an epoch to reach all clients. Its message has all answers that count, so
-        the next message replaces it in the send queue."""
-        recipients, epoch = self._recipients, self._refresh.epoch
-        payload = self._refresh.message(range(epoch - SILENT_EPOCHS + 1, epoch + 1))
+        """Send clients the answers to the last three epochs. A busy peer may need longer than an epoch for that, so
+        the next such message replaces this one in the send queue."""
+        recipients, epoch = self._recipients, self._roll_call.epoch
+        payload = self._roll_call.message(range(epoch - SILENT_EPOCHS + 1, epoch + 1))
         return recipients.send_all(recipients.clients(), payload, is_replaceable=True)
 
     def _send_last_two(self, to: list[NodeKey]) -> list[Message]:
-        """With short intervals, the next epoch begins before the answers to the last one are complete."""
-        return self._send(to, {self._refresh.epoch - 1, self._refresh.epoch})
+        """Send two epochs' answers, because with short intervals an epoch begins before the last one is complete."""
+        return self._send(to, {self._roll_call.epoch - 1, self._roll_call.epoch})
 
     def _send(self, to: Sequence[NodeKey], epochs: Iterable[int]) -> list[Message]:
-        return self._recipients.send_all(to, self._refresh.message(epochs)) if to else []
+        return self._recipients.send_all(to, self._roll_call.message(epochs)) if to else []

@@ -44,7 +44,7 @@ RESEND_EVERY = 1.0
 SUSPICION_LIFETIME = 2.5
 """Seconds for which a suspicion counts unless it is repeated."""
 CHECK_PAUSE_PER_MEMBER = 0.00005
-"""Seconds between two checks of all timers, for each monitored member: see `Probes.pause`."""
+"""Seconds between two checks of all timers, for each monitored member: see `Probes.scan_pause`."""
 
 
 class Suspicion(Struct, frozen=True):
@@ -109,16 +109,15 @@ class FailureDetector:
         self._paused_until = -inf
 
     def update(self, now: float) -> None:
-        """Call this after the members or their states have changed."""
+        """Recompute who is monitored, after the members or their states have changed."""
         before = set(self._probes.monitored)
         self._probes.update(self._recipients.members, now)
         remaining = before & self._probes.monitored.keys()
         self._monitored_hosts = set(filter(self._states.is_down, self._monitored_hosts | (before - remaining)))
         self._host_probes.keep_only(remaining | self._monitored_hosts)
+        hosts = self._monitored_hosts
         self._suspicions.keep_only(
-            lambda each: (
-                each.member in remaining or (each.member in self._monitored_hosts and each.state is MemberState.DEAD)
-            )
+            lambda each: each.member in remaining or (each.member in hosts and each.state is MemberState.DEAD)
         )
 
     @property
@@ -182,7 +181,7 @@ class FailureDetector:
         return out
 
     def _ping(self, read_until: float, now: float) -> list[Message]:
-        """Ping the silent members. For a peer, also alert its other observers; those of a client all get heartbeats."""
+        """Ping the silent members. Also alert a silent peer's other observers, which may get no heartbeats from it."""
         members = self._recipients.members
         silent = self._probes.take_due_pings(read_until, now)
         if not silent:
@@ -248,20 +247,19 @@ class FailureDetector:
     # The evidence of other observers.
 
     def receive_missed(self, sender: NodeKey, items: list[bytes], now: float) -> None:
-        """Raises `RemoteError`."""
+        """Start pinging a peer whose heartbeats another observer misses. Raises `RemoteError`."""
         key, milliseconds = expect(items, KEY_BYTES, 4)
         member = NodeKey(key)
         if self._is_monitored_peer(member) and self._is_observer(sender, member, now):
             self._probes.missed_by_other(member, int.from_bytes(milliseconds, "big") / 1000, now)
 
     def receive_suspicion(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
-        """Raises `RemoteError`."""
+        """Count another observer's suspicion, or a member's own `announce_restart`. Raises `RemoteError`."""
         key, (state,) = expect(items, KEY_BYTES, 1)
         if state not in (MemberState.DAEMON_DOWN, MemberState.DEAD):
             raise RemoteError("malformed", "the suspicion has an unknown state")
         member = NodeKey(key)
         if member == sender and state == MemberState.DAEMON_DOWN:
-            # See `announce_restart`.
             return self.connection_refused(member, now)
         is_monitored = member in self._probes.monitored
         if not (is_monitored or member in self._monitored_hosts) or not self._is_observer(sender, member, now):
@@ -301,14 +299,14 @@ class FailureDetector:
         return out
 
     def _is_daemon_down(self, member: NodeKey, now: float) -> bool:
-        refused = self._suspecting(Suspicion(member, MemberState.DAEMON_DOWN), now)
+        found_host_up = self._suspecting(Suspicion(member, MemberState.DAEMON_DOWN), now)
         # The host may refuse one observer and not answer another. One refusal shows that it is up.
         timed_out = self._suspecting(Suspicion(member, MemberState.DEAD), now)
-        return bool(refused) and self._are_enough(refused | timed_out, member)
+        return bool(found_host_up) and self._has_min_suspecting(found_host_up | timed_out, member)
 
     def _is_dead(self, member: NodeKey, now: float) -> bool:
         suspecting = self._suspecting(Suspicion(member, MemberState.DEAD), now)
-        if not self._are_enough(suspecting, member):
+        if not self._has_min_suspecting(suspecting, member):
             return False
         observers = self._recent_observers(member, now)
         failed = {key for key in observers if key in self._states.offline}
@@ -318,5 +316,5 @@ class FailureDetector:
         others = self._suspicions.confirmations(suspicion, now - self._lag_monitor.lag(now))
         return others | {self._own} if self._suspicions.is_own(suspicion, now) else others
 
-    def _are_enough(self, suspecting: set[NodeKey], member: NodeKey) -> bool:
+    def _has_min_suspecting(self, suspecting: set[NodeKey], member: NodeKey) -> bool:
         return self._own in suspecting and len(suspecting) >= min(MIN_SUSPECTING, len(self._observers(member)))

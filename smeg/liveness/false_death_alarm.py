@@ -23,21 +23,21 @@ SUPPRESS_SECONDS = 30.0
 
 
 class FalseDeathAlarm:
-    __slots__ = ("_excused_until", "_reports", "culprit", "problem")
+    __slots__ = ("_reports", "_suppressed_until", "culprit", "problem")
 
     def __init__(self) -> None:
         self._reports: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=MAX_REPORTS)
-        self._excused_until = -inf
+        self._suppressed_until = -inf
         self.culprit: NodeKey | None = None
         """The member that the alarm names. None while there is no alarm."""
         self.problem: Problem | None = None
 
-    def excuse(self, now: float) -> None:
+    def suppress(self, now: float) -> None:
         """Ignore reports for a while: this node has slept, changed networks or lost its link, so they may be true."""
-        self._excused_until = now + SUPPRESS_SECONDS
+        self._suppressed_until = now + SUPPRESS_SECONDS
 
     def count(self, sender: NodeKey, report: bytes, now: float) -> None:
-        if now >= self._excused_until and all(report != known for _, known, _ in self._reports):
+        if now >= self._suppressed_until and all(report != known for _, known, _ in self._reports):
             self._reports.append((now, report, sender))
 
     def update(self, members: Members, now: float) -> None:

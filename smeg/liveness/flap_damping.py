@@ -28,7 +28,7 @@ class FlapDamping:
         self._held: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: until when a report is held back, and the report."""
 
-    def reported(self, member: NodeKey, now: float) -> None:
+    def note_report(self, member: NodeKey, now: float) -> None:
         self._reported_at[member] = now
 
     def recently_reported(self, now: float) -> list[NodeKey]:
@@ -36,7 +36,7 @@ class FlapDamping:
         self._reported_at = {member: at for member, at in self._reported_at.items() if now <= at + HOLD_TIME}
         return list(self._reported_at)
 
-    def refuted(self, member: NodeKey, now: float) -> None:
+    def note_alive(self, member: NodeKey, now: float) -> None:
         """Record that the member is alive. If it was reported dead within `HOLD_TIME`, that counts as a flap."""
         self._held.pop(member, None)
         if now <= self._reported_at.pop(member, -inf) + HOLD_TIME:

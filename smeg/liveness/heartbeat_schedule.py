@@ -46,11 +46,11 @@ class HeartbeatSchedule:
         self.next_at: float | None = None
         self._second_half: tuple[NodeKey, ...] = ()
         self._second_half_at: float | None = None
-        self._last: object = None
+        self._last_contents: object = None
         """The digests and the lag in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
-        self._turn = 0
-        self._turns = 1
+        self._round = 0
+        self._announced_turns = 1
         """The `heartbeat_turns` that were last announced to the clients."""
         self._epoch = 0
         self._epoch_began: float | None = None
@@ -76,7 +76,7 @@ class HeartbeatSchedule:
         # Observers that run release 0.1 expect every heartbeat.
         is_quiet = now > self._to_all_until and not self._recipients.members.has_v0_1_member
         planned = max(now, self.next_at or now)
-        planned += self._shift(planned)
+        planned += self._phase_shift(planned)
         self.next_at = planned + (METERED_INTERVAL if is_quiet and self._recipients.is_metered else HEARTBEAT_INTERVAL)
         receivers = self._recipients.for_heartbeats(is_quiet=is_quiet)
         staggered = self._recipients.staggered_observers
@@ -95,7 +95,7 @@ class HeartbeatSchedule:
         coalesce_for = self._coalesce_for if self._recipients.is_peer else 0.0
         return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=coalesce_for)
 
-    def _shift(self, planned: float) -> float:
+    def _phase_shift(self, planned: float) -> float:
         """The seconds by which to shift the next heartbeat towards the common phase."""
         phase = self._epoch_began
         if not self._recipients.is_peer:
@@ -106,10 +106,11 @@ class HeartbeatSchedule:
         return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(phase - planned, HEARTBEAT_INTERVAL)))
 
     def _note_contents(self, contents: object, now: float) -> None:
+        """Send to all observers for a while if the heartbeat's contents or the observers have changed."""
         is_metered = self._recipients.is_metered
         current = (None if is_metered else contents, self._recipients.observers)
-        if current != self._last:
-            self._last = current
+        if current != self._last_contents:
+            self._last_contents = current
             self._to_all_until = now + TO_ALL_FOR
         elif now > self._to_all_until + TO_ALL_EVERY and not is_metered:
             self._to_all_until = now
@@ -117,10 +118,10 @@ class HeartbeatSchedule:
     def take_client_turn(self) -> list[NodeKey]:
         """The clients that get this heartbeat. Before the rate drops, all clients get one that announces the drop."""
         clients = self._recipients.own_clients
-        before, self._turns = self._turns, heartbeat_turns(len(clients))
-        self._turn += 1
-        turns = 1 if self._turns > before else self._turns
-        return self._recipients.without_metered(key for key in clients if (key[-1] + self._turn) % turns == 0)
+        before, self._announced_turns = self._announced_turns, heartbeat_turns(len(clients))
+        self._round += 1
+        turns = 1 if self._announced_turns > before else self._announced_turns
+        return self._recipients.without_metered(key for key in clients if (key[-1] + self._round) % turns == 0)
 
     def lag_for_clients(self, lag: float) -> float:
-        return announced_lag(lag, self._turns)
+        return announced_lag(lag, self._announced_turns)

@@ -5,8 +5,8 @@ Like pruning, hiding is a local decision, and nothing is signed for it. Hidden m
 back like any pruned one: by answering an epoch, a round of the mesh-wide roll call.
 
 A node that has just started would show long-dead members for another `hideAfter`, and pick neighbours among them. So it
-asks a few members for how long each has been pruned (`LONG_DEAD`), and prunes these members at once. A false reply has
-effect only until the next epoch. Times are monotonic seconds.
+asks a few members for how long each has been pruned (`PRUNED_EPHEMERALS`), and prunes these members at once. A false
+reply has effect only until the next epoch. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks, pack
 
 DIAL_INTERVAL_SECONDS = 10.0
-"""Between two attempts of this node to reach a hidden peer."""
+"""The time between two attempts of this node to reach a hidden peer."""
 DIALLING_NODES = 2
-"""Nodes that try to reach each hidden peer in an interval, on average."""
+"""The number of nodes that try to reach each hidden peer in an interval, on average."""
 ASKED_MEMBERS = 4
 MAX_REQUESTERS = 1024
 """The most members whose requests are rate-limited."""
@@ -49,7 +49,7 @@ class HiddenMembers:
         own: NodeKey,
         hide_after: float,
         dead_for: Mapping[bytes, float],
-        refresh: RollCall,
+        roll_call: RollCall,
         states: MemberStates,
         recipients: Recipients,
         random: Random,
@@ -57,7 +57,7 @@ class HiddenMembers:
         self._own = own
         self._hide_after = hide_after
         self._dead_for = dead_for
-        self._refresh = refresh
+        self._roll_call = roll_call
         self._states = states
         self._recipients = recipients
         self._random = random
@@ -66,7 +66,7 @@ class HiddenMembers:
         """The ephemeral members that are pruned, hidden or not."""
         self._hide_at: float | None = None
         self._dial_at: float | None = None
-        self._asks_until: float | None = None
+        self._asking_until: float | None = None
         """None until this node has the documents of the mesh."""
         self._asked: set[NodeKey] = set()
         self._reply_limits = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_REQUESTERS)
@@ -102,17 +102,17 @@ class HiddenMembers:
         online = len(members) - len(self._states.offline)
         if self._recipients.is_metered or self._random.random() * online >= DIALLING_NODES * len(peers):
             return []
-        return [self._recipients.send(self._random.choice(peers), self._refresh.history())] if peers else []
+        return [self._recipients.send(self._random.choice(peers), self._roll_call.history())] if peers else []
 
     # After a start.
 
     def documents_complete(self, now: float) -> list[Message]:
         """Start asking, now that this node knows all members. Only the first call does anything."""
         own = self._recipients.members.get(self._own)
-        if self._asks_until is not None or own is None:
+        if self._asking_until is not None or own is None:
             return []
         has_ephemeral = any(member.is_ephemeral for member in self._recipients.members.table.values())
-        self._asks_until = now + ASKING_SECONDS if has_ephemeral else now
+        self._asking_until = now + ASKING_SECONDS if has_ephemeral else now
         self._prune_long_dead(self._dead_for, now)
         # A node that has just joined has not heard from anybody else yet.
         admitter = own.certified.countersigner
@@ -120,7 +120,7 @@ class HiddenMembers:
 
     def ask(self, key: NodeKey, now: float) -> list[Message]:
         """Ask a member that is probably alive for its long-dead members, unless enough members were asked."""
-        if self._asks_until is None or now >= self._asks_until or len(self._asked) >= ASKED_MEMBERS:
+        if self._asking_until is None or now >= self._asking_until or len(self._asked) >= ASKED_MEMBERS:
             return []
         member = self._recipients.members.get(key)
         if member is None or key in self._asked or member.record.protocol < Since.EPHEMERAL:
@@ -129,23 +129,22 @@ class HiddenMembers:
         return [self._recipients.send(key, pack(PayloadKind.PRUNED_EPHEMERALS, []))]
 
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
-        """Handle a `LONG_DEAD` request, which has no items, or a reply. Raises `RemoteError`."""
+        """Handle a `PRUNED_EPHEMERALS` request, which has no items, or a reply. Raises `RemoteError`."""
         if any(len(item) != _ENTRY.size for item in items):
             raise RemoteError("malformed", "the list of dead members cannot be read")
         if not items and self._pruned_since and self._reply_limits.take(sender, now):
             entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
-            return [
-                self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)
-            ]
-        if sender in self._asked and self._asks_until is not None and now < self._asks_until:
+            payloads = chunks(PayloadKind.PRUNED_EPHEMERALS, entries)
+            return [self._recipients.send(sender, payload) for payload in payloads]
+        if sender in self._asked and self._asking_until is not None and now < self._asking_until:
             self._prune_long_dead(dict(map(_ENTRY.unpack, items)), now)
         return []
 
     def _prune_long_dead(self, dead_for: Mapping[bytes, float], now: float) -> None:
-        members, last_missed = self._recipients.members, self._refresh.epoch - 1
+        members, last_missed = self._recipients.members, self._roll_call.epoch - 1
         listed = [key for key in members if key[:PREFIX_BYTES] in dead_for] if dead_for else []
         for key in listed:
-            if key != self._own and members[key].is_ephemeral and not self._refresh.answered_after(key, last_missed):
+            if key != self._own and members[key].is_ephemeral and not self._roll_call.answered_after(key, last_missed):
                 self._states.prune(key, last_missed, now)
                 since = now - min(dead_for[key[:PREFIX_BYTES]], self._hide_after)
                 self._pruned_since[key] = min(since, self._pruned_since.get(key, now))

@@ -1,4 +1,4 @@
-"""Schedules pings, through the tunnel, to the hosts of clients whose daemons are silent while their hosts still answer.
+"""Schedules ICMP pings through the tunnel to a client whose daemon is silent, to notice when its host fails, too.
 
 One reply says little about the future: a laptop that suspends stops its processes before its network, and a peer that
 has no gossip connection with a client never hears its daemon. So a reply counts only for a few seconds, unless the

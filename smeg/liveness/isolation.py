@@ -29,7 +29,7 @@ LATER_PINGS = 4
 """A round has `EAGER_PINGS` pings at first, and `LATER_PINGS` after `EAGER_ROUNDS` rounds."""
 ENOUGH_CONTACTS = 12
 MAX_CONTACTS = 24
-"""Includes the members that have found this node by their own pings."""
+"""Above `ENOUGH_CONTACTS`, at which pinging stops, because members also become contacts by pinging this node."""
 CONTACTS_KEPT_FOR = 30.0
 """Seconds for which contacts are kept after the isolation has ended, because they may still be isolated."""
 

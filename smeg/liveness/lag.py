@@ -31,42 +31,42 @@ MAX_COUNTED_PAUSE = 2.0
 class LagMonitor:
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
-        self._asked_at: float | None = None
+        self._barrier_sent_at: float | None = None
         self._delays: deque[tuple[float, float, float]] = deque()
         """When each remembered delay has ended, its length, and how much of it counts towards an overload."""
-        self._paused = 0.0
+        self._uncounted = 0.0
         """The seconds of the present wait for an answer that do not count towards an overload."""
         self._longest = [0.0, 0.0]
         """The two longest remembered delays."""
-        self._lost = 0.0
+        self._excluded = 0.0
         """The seconds that `working_time` has left out."""
         self.is_overloaded: bool | None = None
         """None until the first `update`."""
 
     @property
     def awaits_barrier(self) -> bool:
-        return self._asked_at is not None
+        return self._barrier_sent_at is not None
 
-    def catch_up(self, now: float) -> list[Message]:
+    def send_barrier(self, now: float) -> list[Message]:
         """Send the barrier, unless one is in flight."""
         if self.awaits_barrier:
             return []
-        self._asked_at, self._paused = now, 0.0
+        self._barrier_sent_at, self._uncounted = now, 0.0
         return [m.CatchUp(self._mesh, now)]
 
     def try_finish_barrier(self, answer: m.CaughtUp, now: float) -> bool:
         """Record the delay and return True if this is the awaited reply. A restarted actor may repeat an old one."""
-        if answer.asked_at != self._asked_at:
+        if answer.asked_at != self._barrier_sent_at:
             return False
-        self._asked_at = None
-        self._add_delay(now - answer.asked_at, self._paused, now)
+        self._barrier_sent_at = None
+        self._add_delay(now - answer.asked_at, self._uncounted, now)
         return True
 
     def timer_was_late(self, seconds: float, now: float) -> None:
         uncounted = max(0.0, seconds - MAX_COUNTED_PAUSE)
         if self.awaits_barrier:
             # The delay of the answer will contain this time.
-            self._paused += uncounted
+            self._uncounted += uncounted
         else:
             self._add_delay(seconds, uncounted, now)
 
@@ -74,7 +74,7 @@ class LagMonitor:
         if seconds > MIN_DELAY:
             self._delays.append((now, seconds, seconds - uncounted))
             self._longest = nlargest(2, [*self._longest, seconds])
-            self._lost += seconds - MIN_DELAY
+            self._excluded += seconds - MIN_DELAY
 
     def update(self, now: float) -> list[Message]:
         """Forget old delays, and report when an overload begins or ends."""
@@ -83,8 +83,8 @@ class LagMonitor:
             if delays.popleft()[1] in self._longest:
                 self._longest = nlargest(2, [0.0, 0.0, *(seconds for _, seconds, _ in delays)])
         total = sum(counted for at, _, counted in delays if at > now - OVERLOAD_WINDOW)
-        if self._asked_at is not None:
-            total += now - self._asked_at - self._paused
+        if self._barrier_sent_at is not None:
+            total += now - self._barrier_sent_at - self._uncounted
         was_overloaded = self.is_overloaded
         self.is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
         return [m.OverloadChanged(self._mesh, self.is_overloaded)] if self.is_overloaded != was_overloaded else []
@@ -98,8 +98,8 @@ class LagMonitor:
 
     def read_until(self, now: float) -> float:
         """Messages that have arrived after this time may still wait to be read."""
-        return now if self._asked_at is None else self._asked_at
+        return now if self._barrier_sent_at is None else self._barrier_sent_at
 
     def working_time(self, now: float) -> float:
         """A clock that stands still during each delay, except for the delay's first `MIN_DELAY` seconds."""
-        return min(now, self.read_until(now) + MIN_DELAY) - self._lost
+        return min(now, self.read_until(now) + MIN_DELAY) - self._excluded

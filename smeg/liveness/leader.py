@@ -32,7 +32,7 @@ class Leadership:
     def __init__(
         self,
         own: NodeKey,
-        refresh: RollCall,
+        roll_call: RollCall,
         states: MemberStates,
         isolation: Isolation,
         recipients: Recipients,
@@ -41,8 +41,8 @@ class Leadership:
         has_heartbeats: bool,
     ) -> None:
         self._own = own
-        self._refresh = refresh
-        self._interval = refresh.interval
+        self._roll_call = roll_call
+        self._interval = roll_call.interval
         self._states = states
         self._isolation = isolation
         self._recipients = recipients
@@ -56,7 +56,7 @@ class Leadership:
         self._last_change_at = 0.0
         self._next_epoch_at: float | None = None
         """None unless this node leads."""
-        self._challenge: int | None = None
+        self._challenge_epoch: int | None = None
         """The epoch that the leader has to answer."""
         self._isolated_intervals = ISOLATED_INTERVALS[0]
 
@@ -64,7 +64,7 @@ class Leadership:
         self._waiting_since = self._last_change_at = now
 
     def members_changed(self, now: float) -> None:
-        """A node that has been alone so far gives its first leader the full time."""
+        """Restart the wait for an epoch if this node has had no other leader, so a new one gets the full timeout."""
         if self.leader in (None, self._own):
             self._waiting_since = now
 
@@ -75,15 +75,15 @@ class Leadership:
         if leader != self.leader:
             self.leader = leader
             self._waiting_since = now
-            self._challenge = None
+            self._challenge_epoch = None
         if leader != self._own:
             self._next_epoch_at = None
         elif self._next_epoch_at is None:
             self._next_epoch_at = now + self._jitter()
 
     def _jitter(self) -> float:
-        """Two nodes that both believe that they lead should not start an epoch at the same moment."""
-        return self._random.random() * self._interval if self._refresh.epoch else 0.0
+        """A random delay, so that two nodes that both believe they lead do not start an epoch at the same moment."""
+        return self._random.random() * self._interval if self._roll_call.epoch else 0.0
 
     def discount_pause(self, seconds: float, now: float) -> None:
         """Do not count a pause of this process as silence of the leader."""
@@ -91,11 +91,8 @@ class Leadership:
 
     def _is_calm(self, at: float) -> bool:
         # Members of older versions expect an epoch in every interval, and would prune the leader.
-        if (
-            not self._has_heartbeats
-            or not self._recipients.members.all_support_idle_epochs
-            or self._isolation.is_active
-        ):
+        is_supported = self._has_heartbeats and self._recipients.members.all_support_idle_epochs
+        if not is_supported or self._isolation.is_active:
             return False
         return at > self._last_change_at + CALM_AFTER_INTERVALS * self._interval
 
@@ -111,10 +108,10 @@ class Leadership:
         self._last_change_at = now
 
     def epoch_began(self, epoch: int, now: float) -> None:
-        """An epoch that begins less than an interval before the timeout is a challenge, whoever has started it."""
+        """Restart the timers. An epoch in the last interval before the timeout is a challenge, whoever started it."""
         is_isolated_peer = self._isolation.is_active and self._recipients.is_peer
         is_late = self.leader not in (None, self._own) and now > self._timeout_at() - self._interval
-        self._challenge = epoch if is_late and not is_isolated_peer else None
+        self._challenge_epoch = epoch if is_late and not is_isolated_peer else None
         self._waiting_since = now
         self._isolated_intervals = self._random.uniform(*ISOLATED_INTERVALS)
         if self._next_epoch_at is not None:
@@ -122,8 +119,8 @@ class Leadership:
 
     def _timeout_at(self) -> float:
         """When this node stops waiting for the next epoch, or for the answer to the challenge."""
-        if self._challenge is not None:
-            return self._waiting_since + self._refresh.grace
+        if self._challenge_epoch is not None:
+            return self._waiting_since + self._roll_call.grace
         if self._isolation.since is not None:
             # The mesh may have been calm until the isolation began, and the last epoch long ago.
             since = max(self._waiting_since, self._isolation.since - self._interval)
@@ -133,24 +130,23 @@ class Leadership:
 
     @property
     def is_challenged(self) -> bool:
-        return self._challenge is not None
+        return self._challenge_epoch is not None
 
     def is_challenge_open(self) -> bool:
         """Whether the leader has been challenged, and its answer is missing."""
-        if self._challenge is None or self.leader is None:
+        if self._challenge_epoch is None or self.leader is None:
             return False
-        return not self._refresh.answered_after(self.leader, self._challenge - 1)
+        return not self._roll_call.answered_after(self.leader, self._challenge_epoch - 1)
 
     def poll_epoch_due(self, schedule: Schedule) -> bool:
-        """Whether this node has to start an epoch now. Also schedules the pruning of a leader that missed a
-        challenge."""
+        """Whether this node has to start an epoch now. Also has a leader pruned that missed its challenge."""
         if self.leader in (None, self._own) or self.leader in self._states.offline:
             return schedule.is_due(self._next_epoch_at)
         if not schedule.is_due(self._timeout_at()):
             return False
-        if self._challenge is None:
+        if self._challenge_epoch is None:
             return True
         if self.is_challenge_open():
-            self._pruner.add([self.leader], self._challenge, self._refresh.epoch, schedule.now)
-        self._challenge = None
+            self._pruner.add([self.leader], self._challenge_epoch, self._roll_call.epoch, schedule.now)
+        self._challenge_epoch = None
         return False

@@ -1,7 +1,6 @@
 """Collects the RTTs to other hosts, and reports to each mesh the RTTs of its members that are long enough to matter.
 
-The kernel measures every gossip connection. Other timeouts, such as those of WireGuard handshakes, grow with these
-RTTs.
+The kernel measures the RTT of each gossip connection. Timeouts, such as for WireGuard handshakes, grow with it.
 """
 
 from __future__ import annotations
@@ -26,12 +25,12 @@ class MemberRtts:
     def __init__(self, address_book: AddressBook) -> None:
         self._address_book = address_book
         self._rtts: OrderedDict[bytes, RoundTrip] = OrderedDict()
-        self._stale = False
+        self._needs_report = False
 
     def measured(self, curve: bytes, rtt: RoundTrip) -> None:
         """Replace the last measurement of a connection."""
-        coarse = RoundTrip(_rounded(rtt.smoothed), _rounded(rtt.variation))
-        self._stale |= self._rtts.get(curve) != coarse
+        coarse = RoundTrip(_rounded_up(rtt.smoothed), _rounded_up(rtt.variation))
+        self._needs_report |= self._rtts.get(curve) != coarse
         self._rtts[curve] = coarse
         self._rtts.move_to_end(curve)
         if len(self._rtts) > MAX_CONNECTIONS:
@@ -39,13 +38,13 @@ class MemberRtts:
 
     def members_changed(self) -> None:
         """A node whose round-trip time was measured may be a member now."""
-        self._stale = True
+        self._needs_report = True
 
     def changes(self) -> list[m.RttsMeasured]:
         """One report for each mesh, if anything may have changed since the last call."""
-        if not self._stale:
+        if not self._needs_report:
             return []
-        self._stale = False
+        self._needs_report = False
         slow = {curve: rtt for curve, rtt in self._rtts.items() if rtt.smoothed >= SLOW}
         all_slow = len(slow) == len(self._rtts)
         least = min(slow.values(), key=lambda rtt: rtt.smoothed) if slow and all_slow else UNKNOWN_RTT
@@ -58,6 +57,6 @@ class MemberRtts:
         return out
 
 
-def _rounded(seconds: float) -> float:
+def _rounded_up(seconds: float) -> float:
     """The time, rounded up to the next step; 0 if it is too short to matter."""
     return 2 ** (ceil(STEPS_PER_DOUBLING * log2(seconds)) / STEPS_PER_DOUBLING) if seconds >= SLOW / 2 else 0.0

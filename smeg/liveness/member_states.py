@@ -4,12 +4,12 @@
 - A member is *down* if its daemon is down and its host is up. It keeps its tunnels, and is pruned after `restartGrace`.
 - A member that is pruned or down is *offline*. It gets no gossip.
 
-A member goes offline for one of two reasons. Its answer to a later epoch clears both.
+A member goes offline for one of two reasons. Its answer to a later epoch (round) of the roll call clears both.
 
 - A *state update* reports it `DEAD` or `DAEMON_DOWN`. Updates are flooded to the whole mesh, and the member itself can
   refute both with `ALIVE`. Of two updates about one member, the one with the higher incarnation wins, then the later
   epoch, then the worse state. So the result does not depend on the order in which they arrive.
-- It has missed three epochs, the rounds of the mesh-wide roll call (the refresh). Each node decides that for itself.
+- It has missed three epochs, the rounds of the mesh-wide roll call. Each node decides that for itself.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ class MemberStates:
         self.digest = 0
         """The XOR of the digests of all reports, so equal on two nodes with the same reports."""
         self._pruned_in_epoch: dict[NodeKey, int] = {}
-        """The members that the refresh has pruned."""
+        """The members that the roll call has pruned."""
         self._down_until: dict[NodeKey, float] = {}
         self._offline_since: dict[NodeKey, float] = {}
         self.offline = self._offline_since.keys()
@@ -146,8 +146,8 @@ class MemberStates:
         return newest if update.incarnation < newest.incarnation else None
 
     def with_known_incarnation(self, update: StateUpdate) -> StateUpdate:
-        """An observer that has restarted knows no incarnations. If it reports a failure two epochs or more after the
-        newest update, that update cannot refute the report, so the report gets the incarnation of that update."""
+        """Give a failure report the member's known incarnation, if it is at least two epochs later than the newest
+        update. An observer that has restarted reports incarnation 0, which that older update would wrongly refute."""
         newest = self._newest.get(update.member)
         if newest is None or update.state is MemberState.ALIVE or update.incarnation >= newest.incarnation:
             return update
@@ -258,7 +258,7 @@ class MemberStates:
         self._clear_failure(key)
 
     def _clear_failure(self, key: NodeKey) -> None:
-        """The member stays pruned if the refresh has pruned it."""
+        """The member stays pruned if the roll call has pruned it."""
         if key in self.failure_reports:
             self.digest ^= self.failure_reports.pop(key).digest()
         was_down = self._down_until.pop(key, None) is not None

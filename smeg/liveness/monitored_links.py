@@ -4,8 +4,7 @@ If the host refuses the connection where its daemon listened, the host is up and
 the host or the path to it is down. A closed connection proves nothing by itself, and neither does anything that happens
 while there is another connection with the member. Clients are never dialled.
 
-The Gossip actor does the I/O. It names members by their ZeroMQ CURVE public keys (`curve`). Times are monotonic
-seconds.
+The Gossip actor does the I/O, and names members by their ZeroMQ CURVE keys (`curve`). Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -165,7 +164,7 @@ class MonitoredLinks:
     # Dialling.
 
     def due(self, schedule: Schedule) -> list[Redial]:
-        """The members to dial now. Each comes again later, until it is reached or no longer monitored."""
+        """Take the members to dial now, and schedule their next attempts."""
         found = []
         for curve in [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]:
             endpoints = self._address_book.endpoints_of(curve)

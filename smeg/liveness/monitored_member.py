@@ -48,7 +48,7 @@ class MonitoredMember:
         self.ping_left_at = inf
         """The time by which the first of these pings had certainly left this node."""
         self.is_silent = False
-        """Whether its timeout is over."""
+        """Whether its timeout is over, even if this node's own link may be down."""
         self.timed_out = False
         """Whether its timeout is over, and this node's own link is not the cause."""
         self.was_heard = False
@@ -80,7 +80,7 @@ class MonitoredMember:
         self.is_silent = self.timed_out = False
 
     def wait_again(self, since: float) -> None:
-        """Restart the timers without a sign of life."""
+        """Restart the timers, but keep the member marked as silent."""
         self.reset(since)
         self.is_silent = True
 

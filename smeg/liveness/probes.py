@@ -1,7 +1,7 @@
 """Tracks the members that this node monitors: their timeouts, which of them need a ping, and which have timed out.
 
 This node is an *observer* of these members. `monitored_member` has the timers of each, and `failure_detector` sends the
-pings. Times are monotonic seconds.
+pings. Times are monotonic seconds. `read_until` is the time up to which this node has read all incoming messages.
 """
 
 from __future__ import annotations
@@ -145,10 +145,10 @@ class Probes:
         self.monitored[key].expect_answer(silence, now)
         alerted = [each for each in self.monitored.values() if not each.is_primary and each.silent_since is not None]
         if len(alerted) > 1:
-            self._expect_answers_from_all(now)
+            self._start_all_timers(now)
 
-    def _expect_answers_from_all(self, now: float) -> None:
-        """Many members may have failed at once, including the only observers that get the heartbeats of others."""
+    def _start_all_timers(self, now: float) -> None:
+        """Expect an answer from every member: in a mass failure, their primary observers may be gone, too."""
         for member in self.monitored.values():
             member.expect_answer(MISSED_AFTER * member.timeout, now)
 
@@ -163,7 +163,7 @@ class Probes:
             self._extend_start_grace()
         due = self._pings_due(read_until, now)
         if any(self.needs_alert(key, read_until) for key in due):
-            self._expect_answers_from_all(now)
+            self._start_all_timers(now)
             due = self._pings_due(read_until, now)
         due.sort(key=lambda key: self.monitored[key].ping_at)
         due = [key for key in due if self._budget.try_spend(Cost.PING, now, is_essential=True)]
@@ -179,7 +179,7 @@ class Probes:
                 member.reset(self.grace.for_all_until)
 
     def _pings_due(self, read_until: float, now: float) -> list[NodeKey]:
-        """The first ping waits until the missing heartbeat cannot be among the unread messages."""
+        """The members to ping. A first ping waits until the missing heartbeat cannot be among the unread messages."""
         return [
             key
             for key, member in self.monitored.items()
@@ -200,7 +200,7 @@ class Probes:
         return member.is_primary and not member.timed_out and member.is_missed(now)
 
     def control_targets(self, pinged: list[NodeKey], now: float) -> list[NodeKey]:
-        """The most recently seen members, to ping as a test of this node's link. Empty while no ping is overdue."""
+        """The members to ping as a test of this node's own link: the most recently seen. Empty unless one is missed."""
         if not any(self.monitored[key].is_missed(now) for key in pinged):
             return []
         silent = set(pinged)

@@ -25,8 +25,8 @@ class PendingPrune(Struct):
 
 
 class Pruner:
-    def __init__(self, refresh: RollCall, states: MemberStates, probes: Probes) -> None:
-        self._refresh = refresh
+    def __init__(self, roll_call: RollCall, states: MemberStates, probes: Probes) -> None:
+        self._roll_call = roll_call
         self._states = states
         self._probes = probes
         self._pending: dict[NodeKey, PendingPrune] = {}
@@ -41,18 +41,18 @@ class Pruner:
         return min((pending.due_at for pending in self._pending.values()), default=None)
 
     def prune_due(self, read_until: float, own_lag: float, now: float) -> None:
-        """This node has read all messages that arrived up to the time `read_until`."""
+        """Prune the members that are due. This node has read all messages that arrived up to `read_until`."""
         due = {key: pending for key, pending in self._pending.items() if pending.due_at <= read_until}
         lag = max(own_lag, self._probes.longest_lag()) if due else 0.0
         for key, pending in due.items():
-            is_silent = self._refresh.is_silent_since(key, pending.first_missed)
+            is_silent = self._roll_call.is_silent_since(key, pending.first_missed)
             if is_silent and lag:
                 if pending.deferred_at is None:
                     pending.deferred_at = now
                 # The lag may grow or end meanwhile.
-                ends_at = pending.deferred_at + prune_delay(self._refresh.grace, lag)
+                ends_at = pending.deferred_at + prune_delay(self._roll_call.grace, lag)
                 if read_until < ends_at:
-                    pending.due_at = min(ends_at, now + self._refresh.grace + lag)
+                    pending.due_at = min(ends_at, now + self._roll_call.grace + lag)
                     continue
             del self._pending[key]
             if is_silent and key not in self._states.offline:

@@ -51,7 +51,7 @@ class Recipients:
         """The clients that are connected to this peer."""
         self._metered_clients: frozenset[NodeKey] = NOBODY
         self._connected_peers: list[NodeKey] = []
-        self._corrected_at: dict[NodeKey, float] = {}
+        self._replied_at: dict[NodeKey, float] = {}
 
     def set_members(self, members: Members) -> None:
         self.members = members
@@ -59,7 +59,7 @@ class Recipients:
         self.is_metered = self._own in members.metered
 
     def forget(self, key: NodeKey) -> None:
-        self._corrected_at.pop(key, None)
+        self._replied_at.pop(key, None)
 
     def update(self) -> None:
         rings, offline, own = self.members.rings, self._states.offline, self._own
@@ -126,11 +126,11 @@ class Recipients:
 
     def try_reserve_reply(self, key: NodeKey, now: float) -> bool:
         """Count a reply to a member that is out of date, if its rate limit and the work budget allow one."""
-        if key not in self.members or now < self._corrected_at.get(key, -REPLY_INTERVAL) + REPLY_INTERVAL:
+        if key not in self.members or now < self._replied_at.get(key, -REPLY_INTERVAL) + REPLY_INTERVAL:
             return False
         if not self.try_spend_on(key, Cost.HISTORY, now):
             return False
-        self._corrected_at[key] = now
+        self._replied_at[key] = now
         return True
 
     def send(self, to: NodeKey, payload: bytes) -> m.SendMember:

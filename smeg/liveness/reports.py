@@ -31,37 +31,37 @@ class Reachability(Enum):
 
 
 class LivenessReports:
-    def __init__(self, mesh: str, states: MemberStates, refresh: RollCall) -> None:
+    def __init__(self, mesh: str, states: MemberStates, roll_call: RollCall) -> None:
         self._mesh = mesh
         self._states = states
-        self._refresh = refresh
+        self._roll_call = roll_call
         self._epoch_at_wakeup = 0
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down: frozenset[NodeKey] = frozenset()
-        self._unseen: frozenset[NodeKey] = frozenset()
+        self._unseen_since_wakeup: frozenset[NodeKey] = frozenset()
         """The pruned members that have answered no roll call since this node last woke up from a suspend."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
-        self._contact: m.FirstContact | None = None
+        self._first_contact: m.FirstContact | None = None
         self._heard_at = inf
         """When a member was last heard, or first could have been. Infinite while there is no other member."""
-        self._hears_nobody: bool | None = None
+        self._is_isolated: bool | None = None
         self._peer_lag: int | None = None
 
     def member_heard(self, now: float) -> list[Message]:
+        """Note a message from any member. Reports the first one, and the first after this node's address changes."""
         self._heard_at = now
-        if self._contact is not None and self._contact.endpoints == self.own_endpoints:
+        if self._first_contact is not None and self._first_contact.endpoints == self.own_endpoints:
             return []
-        self._contact = m.FirstContact(self._mesh, self.own_endpoints)
-        return [self._contact]
+        self._first_contact = m.FirstContact(self._mesh, self.own_endpoints)
+        return [self._first_contact]
 
-    def excuse(self, seconds: float, now: float) -> None:
-        """Discount seconds in which this node could not hear anybody. An isolation that was already reported goes
-        on."""
-        if not self._hears_nobody:
+    def discount_silence(self, seconds: float, now: float) -> None:
+        """Discount seconds in which this node could not hear anybody, unless it has already reported isolation."""
+        if not self._is_isolated:
             self._heard_at = min(now, self._heard_at + seconds)
 
     def woke_up(self) -> None:
-        self._epoch_at_wakeup, self._down = self._refresh.epoch, frozenset()
+        self._epoch_at_wakeup, self._down = self._roll_call.epoch, frozenset()
 
     def report_isolation(self, others: Reachability, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
@@ -69,11 +69,11 @@ class LivenessReports:
         ends_at = self._heard_at + SILENCE_SECONDS
         are_silent = others is Reachability.SILENT
         # Switching to other peers resets the timeouts, but only a message from a member ends the isolation.
-        hears_nobody = bool((are_silent or self._hears_nobody) and schedule.now >= ends_at)
+        is_isolated = bool((are_silent or self._is_isolated) and schedule.now >= ends_at)
         if are_silent and schedule.now < ends_at:
             schedule.wake_at(ends_at)
-        before, self._hears_nobody = self._hears_nobody, hears_nobody
-        return [m.IsolationChanged(self._mesh, hears_nobody)] if hears_nobody != before else []
+        before, self._is_isolated = self._is_isolated, is_isolated
+        return [m.IsolationChanged(self._mesh, is_isolated)] if is_isolated != before else []
 
     def report_peer_lag(self, peers: Iterable[MonitoredMember]) -> list[Message]:
         """Report the longest lag of a peer when its whole seconds change."""
@@ -91,10 +91,10 @@ class LivenessReports:
         if pruned != self._pruned:
             # The host of a member whose daemon was down has answered until now.
             new = pruned - self._pruned - self._down
-            unseen = {key for key in new if not self._refresh.answered_after(key, self._epoch_at_wakeup)}
-            self._unseen = interned(self._unseen & pruned | unseen)
+            unseen = {key for key in new if not self._roll_call.answered_after(key, self._epoch_at_wakeup)}
+            self._unseen_since_wakeup = interned(self._unseen_since_wakeup & pruned | unseen)
         self._pruned, self._down = pruned, down
-        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden, self._unseen)]
+        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden, self._unseen_since_wakeup)]
 
     def detection_times(self, monitored: Mapping[NodeKey, MonitoredMember], now: float) -> list[Message]:
         """For the metrics: how long each monitored member that is pruned now had been silent."""

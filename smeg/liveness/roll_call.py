@@ -1,4 +1,4 @@
-"""Stores and encodes the answers to the refresh, a mesh-wide roll call, and finds the members that have not answered.
+"""Stores and encodes the answers to the mesh-wide roll call, and finds the members that have not answered.
 
 Each round of the roll call is an *epoch*. Its answers are a bitmap over a sorted list of member keys, in which a
 member's index is its *rank*. A hash (`tag`) identifies the list. Bitmaps are merged with OR, so answers may arrive in
@@ -22,7 +22,7 @@ ANSWER_WINDOW = 2.0
 """Seconds after an epoch was seen in which its answers may still come; at most two intervals."""
 KEPT_EPOCHS = 6
 KEPT_LISTS = 4
-"""Earlier lists of members whose bitmaps can still be read, because other nodes may be a few changes behind."""
+"""The number of member lists whose bitmaps can still be read, because other nodes may be a few changes behind."""
 BATCH_TIME = 0.25
 """Seconds for which answers are collected before they are forwarded; at most an eighth of an interval."""
 FAN_OUT = 2
@@ -41,7 +41,7 @@ _EPOCH = struct.Struct(">Q")
 _HEAD = struct.Struct(">QB")
 _BITMAP, _PRESENT, _ABSENT = 0, 1, 2
 """Forms of a set of ranks: a bitmap, or the ranks that are in it, or those that are not; the shortest is sent."""
-_RANK = 3
+_RANK_BYTES = 3
 """Bytes of a rank in a list of them."""
 
 
@@ -54,16 +54,16 @@ class RollCall:
         self.grace = min(ANSWER_WINDOW, 2 * interval)
         self.batch_time = min(BATCH_TIME, interval / 8)
         self.epoch = 0
-        self._checked = 0
+        self._checked_epoch = 0
         """The last epoch that was checked for silent members."""
-        self._lists: list[Ranks] = [Ranks.of(())]
+        self._member_lists: list[Ranks] = [Ranks.of(())]
         self._members = Ranks.of(())
         self._expected = 0
-        """The members on the list, which have to answer, as bits by rank."""
+        """The members on the list that have to answer, as bits by rank."""
         self._seen_at: dict[int, float] = {}
         self._answers: dict[int, int] = {}
         """By epoch: the members that have answered, as bits by rank."""
-        self._excused: dict[int, int] = {}
+        self._exempt: dict[int, int] = {}
         """By epoch: the members that had no time to answer, because they joined or came back later."""
         self._with_unknown_list: set[int] = set()
         self._with_known_list: set[int] = set()
@@ -72,7 +72,7 @@ class RollCall:
 
     @property
     def ranks(self) -> Ranks:
-        return self._lists[0]
+        return self._member_lists[0]
 
     # Members.
 
@@ -86,20 +86,20 @@ class RollCall:
         joined = [members.keys[rank] for rank in members.since(self._members).come]
         self._members = members
         self._expected = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
-        new = ranks.bits(joined) if self._excused else 0
-        self._excused = {epoch: bits | new for epoch, bits in self._excused.items()}
+        new = ranks.bits(joined) if self._exempt else 0
+        self._exempt = {epoch: bits | new for epoch, bits in self._exempt.items()}
 
     def _switch_list(self, ranks: Ranks) -> None:
         moves = ranks.since(self.ranks)
-        self._lists = [ranks, *[known for known in self._lists if known is not ranks][: KEPT_LISTS - 1]]
+        self._member_lists = [ranks, *[known for known in self._member_lists if known is not ranks][: KEPT_LISTS - 1]]
         self._answers = {epoch: moves.translate(bits) for epoch, bits in self._answers.items()}
-        self._excused = {epoch: moves.translate(bits) for epoch, bits in self._excused.items()}
+        self._exempt = {epoch: moves.translate(bits) for epoch, bits in self._exempt.items()}
 
-    def excuse(self, key: NodeKey) -> None:
+    def exempt(self, key: NodeKey) -> None:
         """Exempt a member that is back from answering the epochs so far."""
         rank = self.ranks.rank(key)
         if rank is not None:
-            self._excused = {epoch: bits | 1 << rank for epoch, bits in self._excused.items()}
+            self._exempt = {epoch: bits | 1 << rank for epoch, bits in self._exempt.items()}
 
     # Epochs.
 
@@ -117,9 +117,9 @@ class RollCall:
         self.epoch = epoch
         self._seen_at[epoch] = now
         self._answers[epoch] = self.ranks.bits((self._own, *on_behalf_of))
-        self._excused[epoch] = 0
+        self._exempt[epoch] = 0
         for old in [known for known in self._seen_at if known <= epoch - KEPT_EPOCHS]:
-            del self._seen_at[old], self._answers[old], self._excused[old]
+            del self._seen_at[old], self._answers[old], self._exempt[old]
             self._with_unknown_list.discard(old)
             self._with_known_list.discard(old)
 
@@ -128,7 +128,7 @@ class RollCall:
         self._epoch_limit.grant(EPOCHS_PER_INTERVAL * seconds / self.interval, MAX_BACKLOG)
         self._seen_at = {epoch: at + seconds for epoch, at in self._seen_at.items()}
         if seconds > SILENT_EPOCHS * self.interval:
-            self._checked = self.epoch
+            self._checked_epoch = self.epoch
 
     def answered_after(self, key: NodeKey, epoch: int) -> bool:
         """Whether a member has answered an epoch after this one."""
@@ -138,7 +138,7 @@ class RollCall:
     def is_silent_since(self, key: NodeKey, epoch: int) -> bool:
         """Whether a member should have answered this epoch or a later one, and has not."""
         rank = self.ranks.rank(key)
-        heard = (bits | self._excused[at] for at, bits in self._answers.items() if at >= epoch)
+        heard = (bits | self._exempt[at] for at, bits in self._answers.items() if at >= epoch)
         return rank is not None and bool(self._expected >> rank & 1) and not any(bits >> rank & 1 for bits in heard)
 
     def were_answered(self, epochs: range) -> bool:
@@ -159,8 +159,8 @@ class RollCall:
         return new_answers
 
     def is_incomplete(self, epoch: int, tag: bytes, items: Iterable[bytes]) -> bool:
-        """Whether a message lacks this node's answer to `epoch`, or a known answer to that epoch or the one before.
-        Raises `RemoteError`."""
+        """Whether a message lacks this node's answer to `epoch`, or any answer that this node knows for that epoch or
+        the previous one. Raises `RemoteError`."""
         known = listed = own = 0
         for at, bits in self._decode(tag, items):
             if epoch - 1 <= at <= epoch and bits is not None:
@@ -170,7 +170,7 @@ class RollCall:
 
     def _decode(self, tag: bytes, items: Iterable[bytes]) -> Iterator[tuple[int, int | None]]:
         """The answers to the remembered epochs, as bits by rank. They are None if their list is unknown."""
-        ranks = next((ranks for ranks in self._lists if ranks.tag == tag), None)
+        ranks = next((ranks for ranks in self._member_lists if ranks.tag == tag), None)
         for item in items:
             if len(item) < _HEAD.size:
                 raise RemoteError("malformed", "the answers have no epoch")
@@ -192,13 +192,14 @@ class RollCall:
         return [(epoch, 1 << rank)]
 
     def keys(self, bits: int) -> list[NodeKey]:
+        """The members in a bitmap."""
         return [self.ranks.keys[rank] for rank in ranks_in(bits)]
 
     def message(self, epochs: Iterable[int]) -> bytes:
         """The payload with the answers to these epochs."""
         chosen = sorted(epoch for epoch in epochs if epoch in self._answers)
         items = [_EPOCH.pack(self.epoch) + self.ranks.tag]
-        items += [self._packed(epoch) for epoch in chosen]
+        items += [self._pack_answers(epoch) for epoch in chosen]
         return pack(PayloadKind.REFRESH, items)
 
     def request(self) -> bytes:
@@ -210,19 +211,19 @@ class RollCall:
         before = self.epoch - 1
         if before not in self._answers:
             return 0
-        return self._expected & ~(self._answers[before] | self._excused[before] | self._answers[self.epoch])
+        return self._expected & ~(self._answers[before] | self._exempt[before] | self._answers[self.epoch])
 
     def history(self) -> bytes:
         """The payload with all answers that are remembered."""
         return self.message(self._answers)
 
-    def _packed(self, epoch: int) -> bytes:
+    def _pack_answers(self, epoch: int) -> bytes:
         """The answers to an epoch, in the shortest of the three forms."""
         bits, ranks = self._answers[epoch], self.ranks
         count = bits.bit_count()
-        if count * _RANK < ranks.size:
+        if count * _RANK_BYTES < ranks.size:
             return _HEAD.pack(epoch, _PRESENT) + _pack_ranks(bits)
-        if (len(ranks) - count) * _RANK < ranks.size:
+        if (len(ranks) - count) * _RANK_BYTES < ranks.size:
             return _HEAD.pack(epoch, _ABSENT) + _pack_ranks(~bits & ranks.everybody)
         return _HEAD.pack(epoch, _BITMAP) + bits.to_bytes(ranks.size, "little")
 
@@ -234,14 +235,14 @@ class RollCall:
 
     def next_check_at(self) -> float | None:
         """When the time for answers is over for the oldest epoch that has not been checked."""
-        if self._checked == self.epoch:
+        if self._checked_epoch == self.epoch:
             return None
-        return min(at for epoch, at in self._seen_at.items() if epoch > self._checked) + self.grace
+        return min(at for epoch, at in self._seen_at.items() if epoch > self._checked_epoch) + self.grace
 
     def take_epoch_to_check(self, now: float) -> int:
         """At `next_check_at` or later: the newest epoch whose time for answers is over."""
-        self._checked = max(epoch for epoch, at in self._seen_at.items() if now >= at + self.grace)
-        return self._checked
+        self._checked_epoch = max(epoch for epoch, at in self._seen_at.items() if now >= at + self.grace)
+        return self._checked_epoch
 
     def silent(self, epoch: int) -> list[NodeKey]:
         """The members that have answered neither this epoch, nor the two before it, nor a later one. Empty unless
@@ -252,7 +253,7 @@ class RollCall:
         answered = 0
         for at, bits in self._answers.items():
             if at >= oldest:
-                answered |= bits | self._excused[at]
+                answered |= bits | self._exempt[at]
         if self._majority_uses_unknown_list(oldest, answered & self._expected):
             return []
         return [key for key in self.keys(self._expected & ~answered) if key != self._own]
@@ -260,8 +261,8 @@ class RollCall:
     def _majority_uses_unknown_list(self, oldest: int, answered: int) -> bool:
         """Whether most others use a list that this node does not know, so that it cannot read their answers."""
         has_readable = any(epoch >= oldest for epoch in self._with_known_list)
-        few = 2 * answered.bit_count() < len(self._members) or not has_readable
-        return few and any(epoch >= oldest for epoch in self._with_unknown_list)
+        is_minority = 2 * answered.bit_count() < len(self._members) or not has_readable
+        return is_minority and any(epoch >= oldest for epoch in self._with_unknown_list)
 
     def _were_spaced_out(self, oldest: int, newest: int) -> bool:
         """Whether at least half the usual time lay between the epochs. A node that returns sees several at once,
@@ -294,7 +295,7 @@ def ranks_in(bits: int) -> list[int]:
 
 
 def _pack_ranks(bits: int) -> bytes:
-    return b"".join(rank.to_bytes(_RANK, "big") for rank in ranks_in(bits))
+    return b"".join(rank.to_bytes(_RANK_BYTES, "big") for rank in ranks_in(bits))
 
 
 def _unpack_ranks(body: bytes, form: int, ranks: Ranks) -> int:
@@ -303,11 +304,11 @@ def _unpack_ranks(body: bytes, form: int, ranks: Ranks) -> int:
         if len(body) != ranks.size:
             raise RemoteError("malformed", "the bitmap has the wrong size")
         return int.from_bytes(body, "little") & everybody
-    if form not in (_PRESENT, _ABSENT) or len(body) % _RANK or len(body) > ranks.size + _RANK:
+    if form not in (_PRESENT, _ABSENT) or len(body) % _RANK_BYTES or len(body) > ranks.size + _RANK_BYTES:
         raise RemoteError("malformed", "the answers have an unknown form")
     bits = 0
-    for at in range(0, len(body), _RANK):
-        rank = int.from_bytes(body[at : at + _RANK], "big")
+    for at in range(0, len(body), _RANK_BYTES):
+        rank = int.from_bytes(body[at : at + _RANK_BYTES], "big")
         if rank >= len(ranks):
             raise RemoteError("malformed", "the answer is from a node that is not in the list")
         bits |= 1 << rank

@@ -22,6 +22,7 @@ class Cost(IntEnum):
 
     PING = 2
     HISTORY = 20
+    """Sending a member the answers to all remembered roll calls."""
     REPAIR = 40
     HOST_PROBE = 50
 

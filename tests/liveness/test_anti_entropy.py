@@ -24,7 +24,7 @@ def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths_and_th
         node.receive(HeartbeatMessage(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), PEERS[2])
         node.pass_time(0.5)
     assert (PEERS[2], pack(PayloadKind.STATE_UPDATES, [claim.raw])) in node.sent()
-    assert (PEERS[2], node.core._refresh.history()) in node.sent()
+    assert (PEERS[2], node.core._roll_call.history()) in node.sent()
 
 
 def repaired_with(node: OneCore, sender: NodeKey, *roots: bytes) -> list[float]:
@@ -33,7 +33,7 @@ def repaired_with(node: OneCore, sender: NodeKey, *roots: bytes) -> list[float]:
     began = []
     for root in roots:
         node.emitted.clear()
-        node.receive(HeartbeatMessage(node.core._refresh.epoch, root, 0, 0.0).pack(PayloadKind.BEAT.value), sender)
+        node.receive(HeartbeatMessage(node.core._roll_call.epoch, root, 0, 0.0).pack(PayloadKind.BEAT.value), sender)
         began += [node.now for message in node.emitted if message == m.DigestDiffers(MESH.id, sender)]
         node.pass_time(0.5)
     return began

@@ -142,8 +142,8 @@ def test_refutations_count_for_an_hour_and_a_member_that_left_leaves_none() -> N
     damping = FlapDamping()
     for second in range(FLAPS):
         assert not damping.is_flapping(THIRD, second)
-        damping.reported(THIRD, second)
-        damping.refuted(THIRD, second)
+        damping.note_report(THIRD, second)
+        damping.note_alive(THIRD, second)
     assert damping.is_flapping(THIRD, FLAP_WINDOW - 1)
     assert not damping.is_flapping(THIRD, FLAP_WINDOW)
     damping.hold(StateUpdate(THIRD, 0, 0, MemberState.DEAD), 5.0)

@@ -135,7 +135,7 @@ def receive_beats(node: OneCore, seconds: float, *senders: NodeKey) -> None:
     for _ in range(int(seconds / 0.5)):
         for sender in senders:
             node.receive(
-                HeartbeatMessage(node.core._refresh.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), sender
+                HeartbeatMessage(node.core._roll_call.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), sender
             )
         node.pass_time(0.5)
 

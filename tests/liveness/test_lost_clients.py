@@ -142,7 +142,7 @@ def test_a_client_whose_peers_have_dropped_it_learns_from_others_that_the_leader
         asked = {to for to, _ in client.sent(PayloadKind.PING)}
         for key in asked.intersection(helpers):
             client.receive(pack(PayloadKind.PONG, []), key)
-        newest = client.core._refresh.epoch
+        newest = client.core._roll_call.epoch
         for key in {to for to, _ in client.sent(PayloadKind.REFRESH)}.intersection(helpers):
             client.receive(refresh(newest, {newest: EVERYBODY}), key)
         client.emitted.clear()
