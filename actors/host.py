@@ -209,7 +209,10 @@ class HostActor(Actor):
     def _check_direct_access(self, layout: Layout) -> None:
         before = self._direct_access.unreadable
         self._direct_access.check(
-            {mesh.interface: [each for each in layout.offered if each not in mesh.forbidden] for mesh in layout.meshes}
+            {
+                mesh.interface: [each for each in layout.routed_subnets if each not in mesh.forbidden]
+                for mesh in layout.meshes
+            }
         )
         for error in set(self._direct_access.unreadable) - set(before):
             self.runtime.log("warning", "another program's firewall cannot be read", problem=error)
@@ -251,7 +254,7 @@ class HostActor(Actor):
             kill_switch_problems.append(self._outcome.devices_blocked)
             yield from (checked for checked, _ in self._outcome.offers)
             yield from self._outcome.for_devices
-            yield self._outcome.closed_to_users
+            yield self._outcome.denied_to_exit_users
             yield self._outcome.ipv4_routed
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}

@@ -22,7 +22,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
-from smeg.relaying.local_addresses import ROUTED, LocalAddresses
+from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
 from smeg.relaying.port import OffloadResult, WireGuardPort
 from smeg.relaying.table import Flow
 from smeg.replacing import replace
@@ -191,7 +191,7 @@ class NullPort:
     def __init__(self) -> None:
         self.local_addresses = LocalAddresses()
 
-    def receive_sessions(self, sessions: Collection[int]) -> None:
+    def set_session_filter(self, sessions: Collection[int]) -> None:
         pass
 
     def offload(self, flows: Collection[Flow]) -> None:
@@ -200,13 +200,13 @@ class NullPort:
     def offloaded_flows(self) -> Collection[Flow]:
         return ()
 
-    def forget(self) -> None:
+    def flush_flows(self) -> None:
         pass
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         return iter(())
 
-    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         pass
 
     def close(self) -> None:
@@ -240,7 +240,7 @@ class LiteralUnderlay:
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         pass
 
-    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         return []
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:

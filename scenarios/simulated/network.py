@@ -25,7 +25,7 @@ from scenarios.simulated.wireguard_over_tcp import TcpTunnelTable
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
 from smeg.liveness.heartbeat import BEAT_BYTES
-from smeg.liveness.member_rtts import SLOW
+from smeg.liveness.member_rtts import MIN_REPORTED_RTT
 from smeg.messages import Channel
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.replacing import replace
@@ -271,7 +271,7 @@ class Network:
         """Change these fields of a host's `Link`."""
         link = replace(station.link or Link(), **faults)
         station.link = link if link != Link() else None
-        self.slow |= 2 * link.delay >= SLOW
+        self.slow |= 2 * link.delay >= MIN_REPORTED_RTT
 
     def separate(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Block these pairs permanently, because they have no address family in common."""

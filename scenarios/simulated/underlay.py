@@ -11,7 +11,7 @@ from scenarios.simulated.internet import Site
 from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.meter import HOST_PING
-from smeg.relaying.local_addresses import ROUTED
+from smeg.relaying.local_addresses import DEFAULT_SOURCE
 from smeg.relaying.port import WireGuardPort
 from smeg.relaying.table import INITIATION
 
@@ -38,7 +38,7 @@ class SimulatedPort(NullPort):
         self._arrived.clear()
         return iter(arrived)
 
-    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         if payload[:4] == INITIATION:
             self._arrived += self._wireguard.send_probe(self._name, self._port, payload, to)
         elif (found := self._wireguard.internet.send(self._name, self._port, to)) is not None:
@@ -80,7 +80,7 @@ class InternetUnderlay(LiteralUnderlay):
     def open_port(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._wireguard)
 
-    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         found, self._answers = self._answers, []
         return found
 

@@ -56,7 +56,7 @@ def _from_mesh_addresses(layout: Layout, into_meshes: Collection[ExpectedRoute])
 
 def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
     """Packets from members to the directly connected subnets that this host advertises."""
-    for mesh, network in product(layout.meshes, layout.offered):
+    for mesh, network in product(layout.meshes, layout.routed_subnets):
         members = mesh.overlay if network.version == 6 else mesh.address and mesh.address.network
         if members and network not in mesh.forbidden and link_at(sample_of(network), layout.facts):
             mark = DIRECT_MARK if network.version in layout.exit_families else 0
@@ -68,7 +68,9 @@ def _senders(layout: Layout) -> Iterator[_Sender]:
     facts = layout.facts
     rule_sources = (rule.source for each in facts.foreign_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]
-    for address in dict.fromkeys(map(sample_of, (*rule_sources, *layout.offered, *(each.network for each in own)))):
+    for address in dict.fromkeys(
+        map(sample_of, (*rule_sources, *layout.routed_subnets, *(each.network for each in own)))
+    ):
         interface = link_at(address, facts) or _interface_towards(address, facts)
         if interface and all(address != each.ip for each in own):
             yield _Sender(address, interface)
@@ -90,7 +92,7 @@ def _interface_towards(address: Address, facts: HostFacts) -> str:
 def _should_enter_mesh(sender: _Sender, expected: ExpectedRoute, layout: Layout, gateway_lans: Collection[str]) -> bool:
     """Whether such a packet would enter a mesh if there were no foreign rules."""
     address, is_gateway_lan = sender.address, sender.interface in gateway_lans
-    if _is_in(address, layout.offered):
+    if _is_in(address, layout.routed_subnets):
         # A subnet that is shared in one direction may only reply to members.
         if expected.goal is Goal.SHARED_SUBNET:
             return _is_in(address, layout.initiating_subnets)

@@ -182,5 +182,5 @@ class ForwardingPlan(Struct, frozen=True):
                     behind=tuple(each for each in layout.initiating_subnets if outward and each.version == family),
                     routed=tuple(each for each in routed if each.version == family),
                     dns_port=DNS_PORT if serves_dns else 0,
-                    guarded=tuple(each for each in layout.offered if each.version == family and only_shares),
+                    guarded=tuple(each for each in layout.routed_subnets if each.version == family and only_shares),
                 )

@@ -54,7 +54,7 @@ class Layout(Struct, frozen=True, dict=True):
     @cached_property
     def exit_sources(self) -> list[Network]:
         """The source networks whose packets use the exit node when this host forwards them."""
-        return [*NOT_INTERNET, *self.offered]
+        return [*NOT_INTERNET, *self.routed_subnets]
 
     @cached_property
     def exit_exempt(self) -> list[Network]:
@@ -97,7 +97,7 @@ class Layout(Struct, frozen=True, dict=True):
         return sorted(self.settings.routes.behind - {DEFAULT, *self.settings.shared.ipv6})
 
     @cached_property
-    def offered(self) -> list[Network]:
+    def routed_subnets(self) -> list[Network]:
         """All subnets for which this host is a subnet router."""
         return [*self.own_subnets, *self.configured_subnets]
 
@@ -118,7 +118,7 @@ class Layout(Struct, frozen=True, dict=True):
         return [*(share.network for share in shared.ipv4 if share.translated), *ipv6]
 
     @cached_property
-    def closed_to_users(self) -> list[Network]:
+    def denied_to_exit_users(self) -> list[Network]:
         """The networks that this exit node's users may not reach. Adjacent public networks count as internet, except
         for a home LAN's IPv6 prefix, which relies on its router's firewall."""
         homes = (link for link in self.facts.links if 6 not in link.default_routes or _has_private_ipv4(link))
@@ -196,11 +196,11 @@ class Layout(Struct, frozen=True, dict=True):
             "private": self.exit_sources,
             "near": self.exit_exempt,
             "direct_dns": self.direct_dns,
-            "offered": self.offered,
+            "offered": self.routed_subnets,
             "invited": self.initiating_subnets,
             "both_ways": self.two_way_subnets,
             "translated": self.masqueraded,
-            "closed_to_users": self.closed_to_users,
+            "closed_to_users": self.denied_to_exit_users,
         }
 
 

@@ -37,7 +37,7 @@ def only(family: int) -> str:
     return f"meta nfproto ipv{family}"
 
 
-def can_be_named(interface: str) -> bool:
+def is_quotable(interface: str) -> bool:
     """Whether a rule can name this interface. nftables has no way to escape characters."""
     return interface.isprintable() and not set(interface) & set('"*\\')
 
@@ -53,7 +53,7 @@ def base_chain(name: str, hook: str, rules: Iterable[str]) -> str:
     return chain(name, [f"type {hook}; policy accept;", *rules])
 
 
-def contents(wanted: Filter) -> str:
+def table_body(wanted: Filter) -> str:
     """The text between the braces of a table."""
     return "".join(_large_set(name, elements) for name, elements in wanted.sets.items()) + wanted.chains
 

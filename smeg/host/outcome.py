@@ -46,7 +46,7 @@ class ApplyResult(Struct, frozen=True):
     table_error: str = ""
     kill_switch_remains: bool = False
     """Whether the kill switch is still in the kernel although it is no longer wanted."""
-    holding_error: str = ""
+    owned_table_error: str = ""
     boot_problem: Problem | None = None
     routing_problems: tuple[Problem, ...] = ()
     sysctl_problem: Problem | None = None
@@ -127,7 +127,7 @@ class Outcome(Struct, frozen=True, dict=True):
             yield MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.own_subnets or layout.device_networks):
             yield _nat_problem(error)
-        if error := self.applied.holding_error:
+        if error := self.applied.owned_table_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
             yield TABLES_NOT_OWNED.problem(message)
 
@@ -164,10 +164,10 @@ class Outcome(Struct, frozen=True, dict=True):
         return m.Ipv4Routed({mesh.id: mesh.address.network for mesh in self.layout.meshes if mesh.address is not None})
 
     @cached_property
-    def closed_to_users(self) -> m.DnsDeniedNetworks:
+    def denied_to_exit_users(self) -> m.DnsDeniedNetworks:
         layout = self.layout
         dns_aliases = (ip_network(str(each)) for each in ANY_DNS_SERVER)
-        local = (*layout.closed_to_users, *layout.exit_exempt)
+        local = (*layout.denied_to_exit_users, *layout.exit_exempt)
         return m.DnsDeniedNetworks((*local, *layout.remote_subnets, *layout.own_meshes, *dns_aliases))
 
     @cached_property

@@ -313,7 +313,7 @@ def _reject_unroutable(layout: Layout) -> Iterator[str]:
 
 def _reject_forbidden(mesh: MeshOnHost, layout: Layout) -> Iterator[str]:
     """Reject traffic from a mesh to the subnets, or the internet, that this node may not advertise in that mesh."""
-    allowed = [each for each in layout.offered if each not in mesh.forbidden]
+    allowed = [each for each in layout.routed_subnets if each not in mesh.forbidden]
     if mesh.forbidden:
         arriving = f'iifname "{mesh.interface}"'
         yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} accept" for each in allowed)

@@ -112,7 +112,7 @@ class FormerInterface:
                 interface.open()
             # Remove the kernel's relay rules for this port, which predate the rotation.
             with closing(self._underlay.open_port(interface.ports[0])) as port:
-                port.forget()
+                port.flush_flows()
             interface.close()
 
     def _apply(self, now: float) -> None:

@@ -68,7 +68,7 @@ class UdpTester:
 
     def take_answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to any test packets since the last call, with their sources."""
-        return [*self._underlay.other_port_answers(), *self._port.take_answers()]
+        return [*self._underlay.take_other_port_answers(), *self._port.take_answers()]
 
     def evaluate(self, stats: Mapping[bytes, PeerStats], answers: list[tuple[Endpoint, bytes]], now: float) -> None:
         """Find out which members answer by UDP, pin their endpoints, and mark all tunnels silent if none does."""

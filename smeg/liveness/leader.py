@@ -20,9 +20,9 @@ from smeg.liveness.recipients import Recipients
 from smeg.liveness.roll_call import SILENT_EPOCHS, RollCall
 from smeg.schedule import Schedule
 
-CALM_INTERVALS = 24
+IDLE_INTERVALS = 24
 """Intervals between two epochs while the mesh is calm."""
-CALM_AFTER_INTERVALS = 6
+IDLE_AFTER_INTERVALS = 6
 """Intervals without a change after which the mesh is calm."""
 ISOLATED_INTERVALS = (1.1, 1.3)
 """The range of random intervals without an epoch after which an isolated peer starts one."""
@@ -94,10 +94,10 @@ class Leadership:
         is_supported = self._has_heartbeats and self._recipients.members.all_support_idle_epochs
         if not is_supported or self._isolation.is_active:
             return False
-        return at > self._last_change_at + CALM_AFTER_INTERVALS * self._interval
+        return at > self._last_change_at + IDLE_AFTER_INTERVALS * self._interval
 
     def epoch_interval(self, now: float) -> float:
-        return CALM_INTERVALS * self._interval if self._is_calm(now) else self._interval
+        return IDLE_INTERVALS * self._interval if self._is_calm(now) else self._interval
 
     def _end_calm(self, now: float) -> None:
         """Have the next epoch start within an interval."""
@@ -125,7 +125,7 @@ class Leadership:
             # The mesh may have been calm until the isolation began, and the last epoch long ago.
             since = max(self._waiting_since, self._isolation.since - self._interval)
             return since + (self._isolated_intervals if self._recipients.is_peer else SILENT_EPOCHS) * self._interval
-        calm_extra = CALM_INTERVALS - 1 if self._is_calm(self._waiting_since + self._interval) else 0
+        calm_extra = IDLE_INTERVALS - 1 if self._is_calm(self._waiting_since + self._interval) else 0
         return self._waiting_since + (SILENT_EPOCHS + calm_extra) * self._interval
 
     @property

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
-SLOW = 0.25
+MIN_REPORTED_RTT = 0.25
 """In seconds. Only round-trip times of at least this length are reported."""
 STEPS_PER_DOUBLING = 2
 """Times are rounded up, so that small changes are not reported."""
@@ -45,7 +45,7 @@ class MemberRtts:
         if not self._needs_report:
             return []
         self._needs_report = False
-        slow = {curve: rtt for curve, rtt in self._rtts.items() if rtt.smoothed >= SLOW}
+        slow = {curve: rtt for curve, rtt in self._rtts.items() if rtt.smoothed >= MIN_REPORTED_RTT}
         all_slow = len(slow) == len(self._rtts)
         least = min(slow.values(), key=lambda rtt: rtt.smoothed) if slow and all_slow else UNKNOWN_RTT
         out = []
@@ -59,4 +59,6 @@ class MemberRtts:
 
 def _rounded_up(seconds: float) -> float:
     """The time, rounded up to the next step; 0 if it is too short to matter."""
-    return 2 ** (ceil(STEPS_PER_DOUBLING * log2(seconds)) / STEPS_PER_DOUBLING) if seconds >= SLOW / 2 else 0.0
+    return (
+        2 ** (ceil(STEPS_PER_DOUBLING * log2(seconds)) / STEPS_PER_DOUBLING) if seconds >= MIN_REPORTED_RTT / 2 else 0.0
+    )

@@ -23,9 +23,9 @@ from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook
 from smeg.schedule import Schedule
 
-RETRY = (1.0, 2.0)
+RETRY_SECONDS = (1.0, 2.0)
 """The range of random seconds between two attempts to reach a monitored member."""
-QUICK_RETRY = (0.03, 0.08)
+QUICK_RETRY_SECONDS = (0.03, 0.08)
 """The same after a connection was accepted, but its handshake failed. A process that is being killed loses its
 connections a moment before it stops listening."""
 QUICK_RETRIES = 4
@@ -113,8 +113,8 @@ class MonitoredLinks:
             return
         dialled_at = self._history(curve).dialled_at
         # Do not dial a member in a loop that accepts connections and drops them at once.
-        just_dialled = dialled_at is not None and now < dialled_at + RETRY[0]
-        self._outages[curve] = _Outage(now + self._random.uniform(*RETRY) if just_dialled else now)
+        just_dialled = dialled_at is not None and now < dialled_at + RETRY_SECONDS[0]
+        self._outages[curve] = _Outage(now + self._random.uniform(*RETRY_SECONDS) if just_dialled else now)
 
     def host_moved(self) -> None:
         """Forget the last endpoints: in this host's new network, they may lead to another host or to the router."""
@@ -141,7 +141,7 @@ class MonitoredLinks:
             return []
         if outcome is Outcome.ACCEPTED and outage.quick_retries:
             outage.quick_retries -= 1
-            outage.retry_at = min(outage.retry_at, now + self._random.uniform(*QUICK_RETRY))
+            outage.retry_at = min(outage.retry_at, now + self._random.uniform(*QUICK_RETRY_SECONDS))
         history = self._history(curve)
         if history.endpoint is None:
             # This node has never reached the member itself, so only a whole round of attempts is evidence.
@@ -171,7 +171,7 @@ class MonitoredLinks:
             if not endpoints or not self._monitored_as(curve):
                 del self._outages[curve]
                 continue
-            self._outages[curve].retry_at = schedule.now + self._random.uniform(*RETRY)
+            self._outages[curve].retry_at = schedule.now + self._random.uniform(*RETRY_SECONDS)
             history = self._history(curve)
             history.dialled_at = schedule.now
             found.append(Redial(curve, endpoints, history.endpoint))

@@ -20,7 +20,7 @@ MAX_CANDIDATES = 8
 """The most addresses from which one packet is sent."""
 MAX_NON_MEMBERS = 4096
 """The most endpoints that are remembered besides those of members."""
-ROUTED = ""
+DEFAULT_SOURCE = ""
 """Stands for the source address that the kernel's routes choose."""
 
 
@@ -43,24 +43,28 @@ class LocalAddresses:
         known = self._by_endpoint.get(key, ())
         if known == (local,):
             return
-        self.changes += self.latest(source) not in (local, ROUTED)
+        self.changes += self.latest(source) not in (local, DEFAULT_SOURCE)
         earlier = () if in_session else (each for each in known if each != local)
         self._by_endpoint[key] = (local, *earlier)[:MAX_CANDIDATES]
         self._by_host[source.host] = (local,)
 
     def latest(self, to: Endpoint) -> str:
         """The source address for data packets: where the receiver's last packet arrived."""
-        return (self._by_endpoint.get((to.host, to.port)) or self._by_host.get(to.host) or (ROUTED,))[0]
+        return (self._by_endpoint.get((to.host, to.port)) or self._by_host.get(to.host) or (DEFAULT_SOURCE,))[0]
 
     def candidates(self, to: Endpoint) -> Sequence[str]:
         """The source addresses for relayed handshakes and for answers to probes."""
         known = self._by_endpoint.get((to.host, to.port))
-        return known or tuple(islice(self._sources_for(to), MAX_CANDIDATES)) or (ROUTED,)
+        return known or tuple(islice(self._sources_for(to), MAX_CANDIDATES)) or (DEFAULT_SOURCE,)
 
     def for_own_packet(self, to: Endpoint) -> Sequence[str]:
         """The source addresses for this node's own packets. They include the default, as this host may have moved."""
         latest = self.latest(to)
-        return (latest,) if latest == ROUTED or latest in islice(self._sources_for(to), 1) else (latest, ROUTED)
+        return (
+            (latest,)
+            if latest == DEFAULT_SOURCE or latest in islice(self._sources_for(to), 1)
+            else (latest, DEFAULT_SOURCE)
+        )
 
     def trim(self, is_member: Callable[[Endpoint], bool]) -> None:
         """Forget the endpoints of non-members if there are too many."""

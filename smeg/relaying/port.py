@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
-from smeg.relaying.local_addresses import ROUTED, LocalAddresses
+from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
 from smeg.relaying.table import Flow
 
 
@@ -30,7 +30,7 @@ class WireGuardPort(Protocol):
     def descriptors(self) -> tuple[int, ...]:
         """The descriptors that become readable when packets have arrived."""
 
-    def receive_sessions(self, sessions: Collection[int]) -> None:
+    def set_session_filter(self, sessions: Collection[int]) -> None:
         """Make the socket filter pass the data packets with these WireGuard receiver indexes."""
 
     def offload(self, flows: Collection[Flow]) -> None:
@@ -44,13 +44,13 @@ class WireGuardPort(Protocol):
     def offloaded_flows(self) -> Collection[Flow]:
         """The flows that the kernel still forwards for the previous daemon."""
 
-    def forget(self) -> None:
+    def flush_flows(self) -> None:
         """Remove all offloaded flows from the kernel. Only `close` may follow."""
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         """Read the waiting packets, each with its source."""
 
-    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         """Send a packet from the address `local`, or from the default source address if this host has lost `local`."""
 
     def close(self) -> None: ...

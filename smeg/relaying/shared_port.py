@@ -191,7 +191,7 @@ class SharedPort:
         if sessions != self._filtered_indexes:
             self._offload_at = min(self._offload_at, self._table.next_offload(now))
             self._filtered_indexes = sessions
-            port.receive_sessions(sessions)
+            port.set_session_filter(sessions)
 
     def end_sessions(self, one: bytes, other: bytes, now: float) -> None:
         """These two members have agreed on a direct path. Stop relaying their packets after `MOVE_GRACE`."""
@@ -210,7 +210,7 @@ class SharedPort:
     def stop_relaying(self) -> None:
         """Close the port, and remove the offloaded flows from the kernel."""
         if self._port is not None:
-            self._port.forget()
+            self._port.flush_flows()
         self._close_port()
 
     def close(self) -> None:

@@ -21,7 +21,7 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.interface import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
 from smeg.rate_limits import TokenBuckets
-from smeg.relaying.local_addresses import ROUTED
+from smeg.relaying.local_addresses import DEFAULT_SOURCE
 
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))
 """The first four octets of each kind of packet."""
@@ -68,7 +68,7 @@ class Flow(Struct, frozen=True):
     to: Endpoint
     packet_bytes: int = 0
     """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
-    local: str = ROUTED
+    local: str = DEFAULT_SOURCE
     """The address of this host from which the packets leave."""
 
 

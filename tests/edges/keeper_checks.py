@@ -144,13 +144,13 @@ def the_held_table_survives_a_flush_and_ends_with_its_owner(folder: Path) -> Non
 def tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed(folder: Path) -> None:
     sh(NETWORKS)
     with crowded(), closing(Keeper(folder)) as keeper:
-        assert keeper.set_up(EVERYTHING).holding_error == ""
+        assert keeper.set_up(EVERYTHING).owned_table_error == ""
         assert f"{TABLE}.held" in sh("nft list tables")
         holder = OtherProcess.find(int(sh(f"pgrep --parent {os.getpid()} --full 'table_holder[.]py'")))
         assert holder is not None
         assert holder.signal_and_wait(signal.SIGKILL, 60.0)
         assert f"{TABLE}.held" not in sh("nft list tables")
-        assert keeper.set_up(EVERYTHING).holding_error == ""
+        assert keeper.set_up(EVERYTHING).owned_table_error == ""
         assert f"{TABLE}.held" in sh("nft list tables")
 
 

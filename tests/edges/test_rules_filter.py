@@ -14,7 +14,7 @@ import pytest
 from scenarios.real.hosts import Host
 from smeg.answers.access.connection_check import ConnectionCheck
 from smeg.edges.firewalls.nftables import replacement_script
-from smeg.host.nft_text import contents
+from smeg.host.nft_text import table_body
 from smeg.host.rules_filter import rules_filter
 from smeg.rules.access import targets
 from smeg.rules.senders import senders
@@ -152,7 +152,7 @@ def test_the_router_of_a_wide_network_does_what_why_says() -> None:
             rules = checked([{"from": name, "to": "bo"}, {"from": name, "to": WIDE_NAMES[:5]}], entities=WIDE).signed
             access = rules.access(WIDE)
             wanted = targets(access, key("bo"), NETWORKS), 0, "", NETWORKS, senders(access, key("bo"), NETWORKS)
-            router.run(LOAD, input=replacement_script("inet", "test", contents(rules_filter("smeg-test", *wanted))))
+            router.run(LOAD, input=replacement_script("inet", "test", table_body(rules_filter("smeg-test", *wanted))))
             why = ConnectionCheck(rules, WIDE, HOME, MESHES).answer
             for host, pairs in (
                 (mesh, same_family(IN_MESH, (*ROUTER, *OFFICE))),
@@ -190,4 +190,4 @@ def address(entity: object) -> str:
 def table(rules: list[dict[str, list[str]]]) -> str:
     """Input for `nft` by which the server enforces these rules."""
     wanted = rules_filter("eth0", targets(signed(rules).access(ENTITIES), key("web"), [MESH]), 0)
-    return replacement_script("inet", "eth0", contents(wanted))
+    return replacement_script("inet", "eth0", table_body(wanted))

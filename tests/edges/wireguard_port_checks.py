@@ -32,7 +32,7 @@ def check_receiving_and_sending(here: str) -> None:
     sender.settimeout(10)
     source = Endpoint(here, sender.getsockname()[1])
     port = WireGuardPort(PORT)
-    port.receive_sessions([RELAYED])
+    port.set_session_filter([RELAYED])
 
     # Packets for this host's own WireGuard, and for other ports, do not arrive.
     initiation, response, cookie = (bytes((kind, 0, 0, 0)) + b"h" * size for kind, size in ((1, 144), (2, 88), (3, 60)))
@@ -41,19 +41,19 @@ def check_receiving_and_sending(here: str) -> None:
     for packet in (b"", b"abc", data(OWN), data(RELAYED)[:6], *wanted):
         sender.sendto(packet, (here, PORT))
     assert arrived(len(wanted)) == [(source, packet) for packet in wanted]
-    port.receive_sessions([OWN])
+    port.set_session_filter([OWN])
     for session in (RELAYED, OWN):
         sender.sendto(data(session), (here, PORT))
     assert arrived(1) == [(source, data(OWN))]
 
     # A relay with more sessions than a filter can have, or than its memory allows, still gets all their data.
     for count in (3000, 500, 1500):
-        port.receive_sessions([OWN, *range(count)])
+        port.set_session_filter([OWN, *range(count)])
         sender.sendto(data(OWN), (here, PORT))
         assert arrived(1) == [(source, data(OWN))]
 
     # The kernel may hand over several packets of one sender as one. Here the sender has joined them (UDP_SEGMENT).
-    port.receive_sessions([RELAYED, OWN])
+    port.set_session_filter([RELAYED, OWN])
     for joined in (
         [data(RELAYED, bytes(8) + b"a" * 200), data(RELAYED, bytes(8) + b"b" * 200), data(RELAYED)],
         [data(RELAYED, bytes(8) + b"a" * 200), data(OWN, bytes(8) + b"b" * 200), initiation],
@@ -89,7 +89,7 @@ def check_receiving_and_sending(here: str) -> None:
 
 def check_without_raw_sockets() -> None:
     port = WireGuardPort(PORT)
-    port.receive_sessions([1])
+    port.set_session_filter([1])
     port.send(b"x", Endpoint("127.0.0.1", PORT))
     assert port.descriptors == ()
     assert list(port.received()) == []

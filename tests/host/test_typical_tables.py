@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from smeg.host.nft_text import contents
+from smeg.host.nft_text import table_body
 from smeg.host.packet_path import TABLE
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
@@ -25,7 +25,7 @@ HOSTS = {
 
 
 def table(name):
-    return f"table inet {TABLE} {{\n{contents(HOSTS[name].plan().packet_path)}}}\n"
+    return f"table inet {TABLE} {{\n{table_body(HOSTS[name].plan().packet_path)}}}\n"
 
 
 @pytest.mark.parametrize("name", HOSTS)

@@ -8,7 +8,7 @@ import pytest
 
 from smeg.liveness.core import UPDATE_EVERY
 from smeg.liveness.detection import DetectionConfig
-from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
+from smeg.liveness.leader import IDLE_AFTER_INTERVALS, IDLE_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.roll_call import ANSWER_WINDOW, SILENT_EPOCHS
 from smeg.model.membership.members import Members
@@ -70,9 +70,9 @@ def test_calm_times_space_the_epochs_out_until_a_member_dies() -> None:
     bench = Bench(members(4))
     leader, *_, victim = bench.known
     refresh = bench.cores[leader]._refresh
-    bench.run((CALM_AFTER_INTERVALS + 2) * HB)
+    bench.run((IDLE_AFTER_INTERVALS + 2) * HB)
     calm = refresh.epoch
-    bench.run((CALM_INTERVALS - 2) * HB)
+    bench.run((IDLE_INTERVALS - 2) * HB)
     assert refresh.epoch == calm
     bench.run(2 * HB)
     assert refresh.epoch == calm + 1
@@ -117,7 +117,7 @@ def test_a_leader_that_a_partition_leaves_with_one_peer_is_given_up_there() -> N
     clients = everybody.rings.clients_of(peer, frozenset())
     known = Members.of({key: everybody[key] for key in (*everybody.rings.peers, *clients)})
     bench = Bench(known)
-    bench.run((CALM_AFTER_INTERVALS + 2) * HB)
+    bench.run((IDLE_AFTER_INTERVALS + 2) * HB)
     bench.partition([peer, *clients])
     bench.run(11 * HB)
     assert not any(by in clients and of == peer for by, of in bench.thought_dead)
@@ -131,7 +131,7 @@ def test_a_far_client_that_starts_anew_in_calm_times_does_not_give_the_leader_up
     clients = [key for key in known if not known.rings.is_peer(key)]
     client = next(key for key in clients if leader not in known.rings.upstream(key, frozenset()))
     bench = Bench(known, latency=0.2)
-    bench.run((CALM_AFTER_INTERVALS + CALM_INTERVALS + 4) * HB)
+    bench.run((IDLE_AFTER_INTERVALS + IDLE_INTERVALS + 4) * HB)
     bench.start(client)
     bench.run(8 * HB)
     assert (client, leader) not in bench.thought_dead

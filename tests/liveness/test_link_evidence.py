@@ -14,7 +14,14 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.liveness.monitored_links import QUICK_RETRIES, QUICK_RETRY, RETRY, MonitoredLinks, Outcome, Redial
+from smeg.liveness.monitored_links import (
+    QUICK_RETRIES,
+    QUICK_RETRY_SECONDS,
+    RETRY_SECONDS,
+    MonitoredLinks,
+    Outcome,
+    Redial,
+)
 from smeg.membership.address_book import AddressBook
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
@@ -197,8 +204,8 @@ def test_a_failed_handshake_is_retried_quickly_a_few_times() -> None:
         assert again is not None
         waits.append(again - now)
         now = again
-    assert all(QUICK_RETRY[0] - 1e-06 <= wait <= QUICK_RETRY[1] + 1e-06 for wait in waits[:-1])
-    assert waits[-1] >= RETRY[0] - 1e-06
+    assert all(QUICK_RETRY_SECONDS[0] - 1e-06 <= wait <= QUICK_RETRY_SECONDS[1] + 1e-06 for wait in waits[:-1])
+    assert waits[-1] >= RETRY_SECONDS[0] - 1e-06
     made.due(Schedule(now))
     assert made.attempt_failed(KEY, A, Outcome.REFUSED, now) == [REFUSED]
 

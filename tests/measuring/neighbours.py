@@ -32,7 +32,7 @@ from smeg.documents.tokens import Contact
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.liveness.heartbeat import BEAT_BYTES, HEARTBEAT_INTERVAL, HeartbeatMessage
-from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
+from smeg.liveness.leader import IDLE_AFTER_INTERVALS, IDLE_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.monitored_member import PRIMARY_OBSERVERS
 from smeg.liveness.roll_call import read
@@ -229,8 +229,8 @@ class Neighbours:
         if epoch <= self._epoch:
             return
         self._epoch = epoch
-        is_calm = time.monotonic() > self._changed_at + (CALM_AFTER_INTERVALS + 1) * self._interval
-        self._after((CALM_INTERVALS if is_calm else 1) * self._interval, partial(self._enter_epoch, epoch + 1))
+        is_calm = time.monotonic() > self._changed_at + (IDLE_AFTER_INTERVALS + 1) * self._interval
+        self._after((IDLE_INTERVALS if is_calm else 1) * self._interval, partial(self._enter_epoch, epoch + 1))
         for after, share in GATHERING:
             self._after(after, partial(self._send_answers, share, REPORTERS if after else NEIGHBOURS))
 

@@ -17,7 +17,7 @@ import orjson
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import NodeKey
 from smeg.edges.firewalls.nftables import replacement_script
-from smeg.host.nft_text import changed_elements, contents
+from smeg.host.nft_text import changed_elements, table_body
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.host_setup.host_plan import Filter
 from smeg.rules.access import targets
@@ -96,7 +96,7 @@ def _in_kernel(wanted: Filter) -> Iterator[tuple[str, str]]:
 
 
 def _replacing(wanted: Filter) -> str:
-    return replacement_script("inet", LINK, contents(wanted))
+    return replacement_script("inet", LINK, table_body(wanted))
 
 
 def _through_mesh() -> str:

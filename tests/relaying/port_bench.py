@@ -8,7 +8,7 @@ from random import Random
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.path_probes import PathProbes
-from smeg.relaying.local_addresses import ROUTED, LocalAddresses
+from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.shared_port import SharedPort
 from smeg.relaying.table import DATA, OFFLOAD_PACKETS, RESPONSE, Flow
@@ -34,7 +34,7 @@ class Port:
         self.sessions: set[int] = set()
         self.flows: set[Flow] = set()
 
-    def receive_sessions(self, sessions: Collection[int]) -> None:
+    def set_session_filter(self, sessions: Collection[int]) -> None:
         self.sessions = set(sessions)
 
     def offload(self, flows: Collection[Flow]) -> None:
@@ -43,7 +43,7 @@ class Port:
     def offloaded_flows(self) -> set[Flow]:
         return self.flows
 
-    def forget(self) -> None:
+    def flush_flows(self) -> None:
         self.flows = set()
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
@@ -53,7 +53,7 @@ class Port:
                 self.local_addresses.arrived(source, self.dialled[source], packet.startswith((DATA, RESPONSE)))
         return iter(arrived)
 
-    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         self.left_from.append(local)
         self.sent.append((to, payload))
 

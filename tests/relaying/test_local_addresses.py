@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.relaying.local_addresses import MAX_NON_MEMBERS, ROUTED, LocalAddresses
+from smeg.relaying.local_addresses import DEFAULT_SOURCE, MAX_NON_MEMBERS, LocalAddresses
 from smeg.relaying.shared_port import REFRESH_FOR_UNKNOWN_SOURCE
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
 from tests.relaying.port_bench import Bench
@@ -69,7 +69,7 @@ def test_own_probes_also_leave_from_the_routed_address(bench: Bench) -> None:
     bench.passed(2.0)
     for to in (A, B, Endpoint("203.0.113.99", 1)):
         bench.relay.send(b"probe", to)
-    assert bench.port.left_from == [FIRST, SECOND, ROUTED, ROUTED]
+    assert bench.port.left_from == [FIRST, SECOND, DEFAULT_SOURCE, DEFAULT_SOURCE]
 
 
 def test_a_flood_of_strangers_is_forgotten_and_members_are_not(bench: Bench) -> None:
@@ -77,4 +77,4 @@ def test_a_flood_of_strangers_is_forgotten_and_members_are_not(bench: Bench) -> 
     for stranger in strangers:
         bench.port.local_addresses.arrived(stranger, FIRST, in_session=False)
     bench.passed(2.0)
-    assert [bench.port.local_addresses.latest(each) for each in (strangers[0], B)] == [ROUTED, SECOND]
+    assert [bench.port.local_addresses.latest(each) for each in (strangers[0], B)] == [DEFAULT_SOURCE, SECOND]

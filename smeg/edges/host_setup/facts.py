@@ -16,7 +16,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tu
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.host.expected_routes import ALWAYS_CHECKED
-from smeg.host.nft_text import can_be_named
+from smeg.host.nft_text import is_quotable
 from smeg.host.rule_conflicts import conflicting_vpn_problem
 from smeg.model.addressing.ipv4 import PRIVATE
 from smeg.model.host_setup.host_plan import HostFacts, HostLink
@@ -51,7 +51,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         if name.startswith(MESH_PREFIX):
             mesh_addresses += [each.ip for each in addresses[index]]
             mesh_indexes[name] = index
-        elif name not in ("lo", SINK_INTERFACE) and can_be_named(name) and (addresses[index] or default_families):
+        elif name not in ("lo", SINK_INTERFACE) and is_quotable(name) and (addresses[index] or default_families):
             # A bridge with a default route is an uplink, whatever its ports look like.
             is_for_containers = not default_families and is_container_bridge(name)
             links.append(HostLink(name, tuple(addresses[index]), default_families, is_tunnel(name), is_for_containers))

@@ -11,7 +11,7 @@ import sys
 from contextlib import suppress
 
 from smeg.edges.host_setup import table_holder
-from smeg.host.nft_text import changed_elements, contents
+from smeg.host.nft_text import changed_elements, table_body
 from smeg.model.host_setup.host_plan import Filter
 
 SUFFIX = ".held"
@@ -72,7 +72,7 @@ class OwnedTables:
             error = self._run(update)
             if not error:
                 return ""
-        return self._run(f"{removal}table inet {table} {{\n  flags owner\n{contents(wanted)}}}\n")
+        return self._run(f"{removal}table inet {table} {{\n  flags owner\n{table_body(wanted)}}}\n")
 
     def _forget_lost_tables(self) -> None:
         """If the holder was killed, its tables are gone, and the next `ensure` of each table loads it again."""

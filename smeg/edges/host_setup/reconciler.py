@@ -22,7 +22,7 @@ from smeg.edges.host_setup.sysctl_manager import ChangeCallback, SysctlManager, 
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.host.nft_text import contents
+from smeg.host.nft_text import table_body
 from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import TABLE
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan
@@ -77,7 +77,7 @@ class HostReconciler:
         return ApplyResult(
             table_error=error,
             kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),
-            holding_error=self.tables.owned.error,  # Why the owned copies (`flags owner`) are missing.
+            owned_table_error=self.tables.owned.error,  # Why the owned copies (`flags owner`) are missing.
             boot_problem=boot_problem,
             routing_problems=routing_problems,
             sysctl_problem=sysctl_problem,
@@ -91,7 +91,9 @@ class HostReconciler:
             if wanted is None and self._boot_file.exists():
                 remove_file(self._boot_file)
             elif wanted is not None and (wanted != self._saved_for_boot or not self._boot_file.exists()):
-                write_file(self._boot_file, replacement_script("inet", TABLE, contents(wanted)).encode(), PRIVATE_FILE)
+                write_file(
+                    self._boot_file, replacement_script("inet", TABLE, table_body(wanted)).encode(), PRIVATE_FILE
+                )
         except LocalError as error:
             return error.problem
         self._saved_for_boot = wanted

@@ -12,7 +12,7 @@ from smeg.edges.host_setup.owned_tables import OwnedTables
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.errors import translate_errors
-from smeg.host.nft_text import changed_elements, contents, table_name
+from smeg.host.nft_text import changed_elements, table_body, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN, TABLE
 from smeg.host.rules_filter import closed_filter, pausing_filter
 from smeg.model.host_setup.host_plan import Filter
@@ -87,7 +87,7 @@ class Tables:
             return self._ensure(name, wanted)
         # Connections may have been opened while there was no table. Pause them until conntrack is running.
         self._loaded.pop(name, None)
-        error = table.ensure(contents(pausing_filter([interface, former_interface])))
+        error = table.ensure(table_body(pausing_filter([interface, former_interface])))
         if not error:
             error = self._ensure(name, wanted)
         if error:
@@ -107,7 +107,7 @@ class Tables:
         if wanted is not None and wanted == before and not preamble and table.is_intact():
             error = ""
         else:
-            error = table.ensure(contents(wanted) if wanted is not None else "", update, preamble)
+            error = table.ensure(table_body(wanted) if wanted is not None else "", update, preamble)
         if wanted is None:
             self._loaded.pop(name, None)
         elif not error:

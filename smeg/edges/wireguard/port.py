@@ -26,7 +26,7 @@ from smeg.errors import LocalError
 from smeg.model.tunnels.interface import DIRECT_MARK, INITIATION_BYTES
 from smeg.paths.evidence.path_probes import MAGIC
 from smeg.public_addresses import is_public
-from smeg.relaying.local_addresses import ROUTED, LocalAddresses
+from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES, Flow
 
@@ -89,7 +89,7 @@ class WireGuardPort:
             raise
         return raw
 
-    def receive_sessions(self, sessions: Collection[int]) -> None:
+    def set_session_filter(self, sessions: Collection[int]) -> None:
         """Set the receiver indices whose data packets pass the filter. If they do not fit, all data packets pass."""
         indices = [int.from_bytes(number.to_bytes(4, "little")) for number in sessions]
         for each in self._sockets.values():
@@ -109,7 +109,7 @@ class WireGuardPort:
     def offloaded_flows(self) -> Collection[Flow]:
         return self._offload.offloaded_flows() if self.opened else ()
 
-    def forget(self) -> None:
+    def flush_flows(self) -> None:
         self._background.close()
         self._offload.close()
 
@@ -127,7 +127,7 @@ class WireGuardPort:
                     for payload in split_gro_batch(batch):
                         yield source, payload
 
-    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         """Send a packet with WireGuard's port as its source. Errors are treated as packet loss."""
         family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
         if family not in self._sockets:

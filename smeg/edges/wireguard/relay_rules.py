@@ -24,7 +24,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
-from smeg.relaying.local_addresses import ROUTED
+from smeg.relaying.local_addresses import DEFAULT_SOURCE
 from smeg.relaying.table import MIN_DATA_BYTES, Flow
 
 MIXED_MILLISECONDS = 500
@@ -140,7 +140,7 @@ def listed_flows(listing: str) -> frozenset[Flow]:
             Endpoint(host, int(port)),
             int.from_bytes(int(session, 16).to_bytes(4, "big"), "little"),
             Endpoint(to.replace("_", ":"), int(to_port)),
-            local=sources.get(f"to-{to}-{to_port}", ROUTED),
+            local=sources.get(f"to-{to}-{to_port}", DEFAULT_SOURCE),
         )
         for host, port, session, to, to_port in _ELEMENT.findall(listing)
     )

@@ -45,7 +45,7 @@ class Underlay(Resolver):
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         self._udp_probes.send(packet, endpoints)
 
-    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         return self._udp_probes.take_replies()
 
     def close(self) -> None:
