@@ -85,8 +85,8 @@ class ContainerDnsActor(Actor):
             case m.ContainerBridges():
                 self._bridges, self._listen_at = message, now
             case m.SleptOrMoved():
-                self._upstream_health.forget()
-                self._forwarder.split_dns_health.forget()
+                self._upstream_health.reset()
+                self._forwarder.split_dns_health.reset()
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:

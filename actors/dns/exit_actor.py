@@ -125,9 +125,9 @@ class ExitDnsActor(Actor):
                 details = (client.details for client in clients if client.details is not None)
                 self._devices[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
             case m.SleptOrMoved():
-                self._upstream_health.forget()
-                self._device_server_health.forget()
-                self._forwarder.split_dns_health.forget()
+                self._upstream_health.reset()
+                self._device_server_health.reset()
+                self._forwarder.split_dns_health.reset()
             case m.FactsChanged(_, facts):
                 self._zone.update(replace(message, facts=MeshFacts(facts.settings, Members(), {}, facts.wall)))
                 self._hidden.clear()

@@ -80,7 +80,7 @@ class ExternalQueries:
         """Forget what was learned about the network, after suspend or roaming."""
         self._failure = self._shown_until = None
         self._upstream.forget()
-        self.forwarder.split_dns_health.forget()
+        self.forwarder.split_dns_health.reset()
 
     def problems(self) -> Iterator[Problem]:
         yield from self.forwarder.split_dns_health.problems()

@@ -43,7 +43,7 @@ class Suspect(Struct, eq=False):
         is_current = self.mesh.dns_records.by_key.get(self.domain.key) == self.domain
         return is_current and bool(self.mesh.server_addresses(self.server.host))
 
-    def test(self) -> ToSplitDns:
+    def probe(self) -> ToSplitDns:
         return ToSplitDns(dns.message.make_query(self.domain.key, RdataType.SOA, flags=0), self.mesh, self.domain)
 
     def problem(self) -> Problem:
@@ -58,8 +58,7 @@ class SplitDnsHealth:
     def __init__(self) -> None:
         self._suspects: dict[tuple[str, DnsRecord, DnsServer], Suspect] = {}
 
-    def forget(self) -> None:
-        """Discard all failures."""
+    def reset(self) -> None:
         self._suspects.clear()
 
     def query_unanswered(self, query: ToSplitDns, server: DnsServer, now: float) -> None:

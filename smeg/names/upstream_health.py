@@ -33,8 +33,7 @@ class UpstreamHealth:
         self._failed_names: set[str] = set()
         self._last_failure: dns.message.Message = self._last_success
 
-    def forget(self) -> None:
-        """Discard all failures."""
+    def reset(self) -> None:
         self.is_down, self._failures, self._failed_names = False, 0, set()
 
     def record(
@@ -42,7 +41,7 @@ class UpstreamHealth:
     ) -> None:
         """Count the result of a forwarded query or a probe. Only a failed probe can set `is_down`."""
         if is_resolved:
-            self.forget()
+            self.reset()
             self._last_success = query
             return
         if not self._failures:

@@ -64,7 +64,7 @@ class RoutingTable(Scheduled):
         self._verifier = verifier or Verifier()
         self._meshes: dict[str, RoutedMesh] = {}
         self._health = UplinkHealth()
-        self._originated = self._health.behind(policy)
+        self._originated = self._health.reachable_prefixes(policy)
         """The prefixes that this node originates, and can currently reach."""
         self._table = PathVector(own, self._originated, policy.weight)
         self._table.set_chained_exit(policy.is_chained_exit)
@@ -82,7 +82,7 @@ class RoutingTable(Scheduled):
                 routed = self._mark_changed(mesh)
                 routed.facts, routed.received.members, routed.received.annexes = facts, facts.members, facts.annexes
                 routed.ipv4.initial_sync, routed.ipv4.taken_numbers = members.initial_sync, members.taken_numbers
-                routed.ipv4.chosen.nodes = members
+                routed.ipv4.configured.nodes = members
                 if facts.annexes and not routed.has_restored_distances:
                     routed.has_restored_distances = True
                     routed.offers.inherit(facts.annexes.get(self._own, {}))
@@ -177,7 +177,7 @@ class RoutingTable(Scheduled):
                 )
 
     def _update_originated(self) -> None:
-        self._originated = self._health.behind(self._policy)
+        self._originated = self._health.reachable_prefixes(self._policy)
         for table in self._tables():
             table.set_originated(self._originated)
 

@@ -47,7 +47,7 @@ class MeshIpv4:
         self._network = ipv4.derived_network(mesh)
         self.number = 0
         """The host number of this node's address; 0 if it needs none."""
-        self.chosen = ConfiguredAddress(mesh, own)
+        self.configured = ConfiguredAddress(mesh, own)
         self._former_number = 0
         """The number from before the configured one was taken. The node falls back to it after losing a conflict."""
         self.shares: tuple[Share, ...] = ()
@@ -111,7 +111,7 @@ class MeshIpv4:
         else:
             self.number = 0
             self._numbers = {}
-        if not self.initial_sync.is_awaited and (unmet := self.chosen.problem(self.number, facts)):
+        if not self.initial_sync.is_awaited and (unmet := self.configured.problem(self.number, facts)):
             self._unmet_problems.append(unmet)
         self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.held_for = self._claims.published_values()
@@ -127,7 +127,7 @@ class MeshIpv4:
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
         report_expiries = (until for until, _ in self._losses)
-        times = (*takeovers.values(), self._claims.next_check(), self.chosen.retry_at, *report_expiries)
+        times = (*takeovers.values(), self._claims.next_check(), self.configured.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
         found = shares.routes(
             self._network, self._own, shared, lambda node: node not in pruned, self._subnet_routers, stopped
@@ -233,12 +233,12 @@ class MeshIpv4:
         kept = facts.numbers.kept
         is_kept = self._defend_number(facts, now) if self.number else True
         if not is_kept:
-            if self.number == self.chosen.number:
-                self.chosen.back_off(self._competitors(facts), now)
+            if self.number == self.configured.number:
+                self.configured.back_off(self._competitors(facts), now)
             self.number = 0
         knows_taken = self.taken_numbers is not None or not self.initial_sync.is_awaited
-        if knows_taken and self.number != self.chosen.number and self.chosen.is_free(self._taken(facts), now):
-            self._former_number, self.number = self.number, self.chosen.number
+        if knows_taken and self.number != self.configured.number and self.configured.is_free(self._taken(facts), now):
+            self._former_number, self.number = self.number, self.configured.number
             self._claims.begin(number_claim(self.number), wall)
         if knows_taken and not self.number:
             automatic = ipv4.choose_number(self._own, self._former_number, self._taken(facts))
@@ -267,7 +267,7 @@ class MeshIpv4:
             return self._claims.try_keep(conflict, members, annexes, now)
         loss = problems.address_lost(self._network[self.number], members[holder or min(competitors)].record.name)
         # `ConfiguredAddress.problem` reports the loss of a configured address instead.
-        return self._defend(conflict, members, annexes, None if self.number == self.chosen.number else loss, now)
+        return self._defend(conflict, members, annexes, None if self.number == self.configured.number else loss, now)
 
     @property
     def address(self) -> IPv4Interface | None:

@@ -40,7 +40,7 @@ class UplinkHealth:
         self.impairments: dict[str, str] = {}
         """The `reason` of each `ExitDegraded`, by its source."""
 
-    def behind(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
+    def reachable_prefixes(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
         """The IPv6 prefixes that this node originates, and can currently reach."""
         return policy.behind - self.lost if self.uplink or not policy.probed else frozenset()
 

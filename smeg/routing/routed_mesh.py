@@ -114,7 +114,7 @@ class RoutedMesh:
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the shared subnets: see `MeshIpv4.update`."""
         wanted = [share for share in wanted if self.policy.exports.passes(share.network)]
-        self.ipv4.imports, self.ipv4.chosen.address = self.policy.imports, self.policy.ipv4_address
+        self.ipv4.imports, self.ipv4.configured.address = self.policy.imports, self.policy.ipv4_address
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         if self._device_ipv4:
             routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))

@@ -61,5 +61,5 @@ def test_earlier_silence_no_longer_counts(event: str) -> None:
     elif event == "replaced":
         watched.zone.update(snapshots(DnsRecord("office.lan.", GATE.key, True))[-1])
     else:
-        watched.silence.forget()
+        watched.silence.reset()
     assert watched.notes_after(0) == watched.notes_after(60) == []

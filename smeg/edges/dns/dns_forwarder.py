@@ -152,7 +152,7 @@ class DnsForwarder:
         self._begin(_Lookup(route.query, raw, tcp, done, ordered, now, interface, DIRECT_MARK, on_link=on_link))
 
     def _test_split_dns_server(self, suspect: Suspect, now: float) -> None:
-        test = suspect.test()
+        test = suspect.probe()
 
         def record(response: bytes | None) -> None:
             self.split_dns_health.record_probe(
