@@ -32,7 +32,7 @@ from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.dns_messages import Responder
 from smeg.names.forwarding import ToSplitDns, ToUpstream
 from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, route_query
-from smeg.names.short_names import Decision
+from smeg.names.short_names import Assignment
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import SHORT_LABEL
 from smeg.problems.names import RESOLVED_FALLBACK
@@ -81,7 +81,7 @@ class DnsActor(Actor):
         self._short_names = ShortNameManager(
             self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered
         )
-        self._decision = Decision({}, ())
+        self._decision = Assignment({}, ())
         self._check = NameCheck(self, self._is_resolver_ready) if checks_resolver else None
         self._served_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         self._undecided: frozenset[str] = frozenset()
@@ -237,7 +237,7 @@ class DnsActor(Actor):
         if inputs != self._records_inputs:
             self._records_inputs = inputs
             self._served_records = frozenset(
-                (mesh.id, record) for mesh, record in self._zone.given_names() if self._servers
+                (mesh.id, record) for mesh, record in self._zone.all_dns_records() if self._servers
             )
             labels = (record.key for _, record in self._served_records if "." not in record.key and self._is_registered)
             self._undecided = self._decision.undecided(labels)

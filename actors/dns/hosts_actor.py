@@ -24,7 +24,7 @@ from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.hosts_file import usable, without_addresses_in
-from smeg.names.short_names import Decision
+from smeg.names.short_names import Assignment
 from smeg.names.zone import Zone
 from smeg.schedule import Schedule
 
@@ -132,11 +132,11 @@ class HostsActor(Actor):
         self._after_write(decision, clashing, now)
         return self._report(decision)
 
-    def _after_write(self, decision: Decision, clashing: list[Network], now: float) -> None:
+    def _after_write(self, decision: Assignment, clashing: list[Network], now: float) -> None:
         zone, fqdns = self._zone, {name for name, _ in self._zone.fqdn_entries()}
         self._written_records = frozenset(
             (mesh.id, record)
-            for mesh, record in zone.given_names()
+            for mesh, record in zone.all_dns_records()
             if usable(mesh.addresses_of(record.target), clashing) and (not record.is_outside or record.base in fqdns)
         )
         self._undecided = decision.undecided(record.key for _, record in self._written_records if "." not in record.key)
@@ -153,11 +153,11 @@ class HostsActor(Actor):
                 probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
         return probes
 
-    def _report(self, decision: Decision) -> list[Message]:
+    def _report(self, decision: Assignment) -> list[Message]:
         applied = m.DomainsApplied(self.kind.value, self._zone.external.accepted)
         return [*self._short_names.report(self._clashes(decision)), applied]
 
-    def _write_names(self, decision: Decision, clashing: list[Network], now: float) -> bool:
+    def _write_names(self, decision: Assignment, clashing: list[Network], now: float) -> bool:
         """Returns False if another program has the file open. Raises `LocalError`."""
         meshes, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
         fqdns = [(name, usable(addresses, clashing)) for name, addresses in self._zone.fqdn_entries()]
@@ -174,7 +174,7 @@ class HostsActor(Actor):
                 self._file.write(names, meshes, withheld, now)
             raise
 
-    def _clashes(self, decision: Decision) -> list[m.ShortNameClash]:
+    def _clashes(self, decision: Assignment) -> list[m.ShortNameClash]:
         """The conflicts of short names: those in `decision`, and those with foreign lines of the file."""
         left_out = [name for label, name in decision.assigned.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}

@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.edges.disk.short_names_file import read_bindings, write_bindings
 from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
-from smeg.names.short_names import Decision, MemberName, ShortNameOwners
+from smeg.names.short_names import Assignment, MemberName, ShortNameOwners
 from smeg.names.zone import Zone
 
 
@@ -43,12 +43,12 @@ class ShortNameManager:
             actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
         self._owners = ShortNameOwners(self._saved, overrules_resolver)
         self._save_problem: Problem | None = None
-        self._cached: tuple[tuple[int, int], Decision] | None = None
+        self._cached: tuple[tuple[int, int], Assignment] | None = None
         """The zone revision of the last decision, and that decision."""
         self.awaits_resolver = False
         """Whether the last decision left out a new name because its lookup is still running."""
 
-    def decide(self, now: float) -> Decision:
+    def decide(self, now: float) -> Assignment:
         """The decision for the zone's current members. It is cached, and saved when it changes."""
         is_current_decision = self._owners.is_settled and self._save_problem is None and self._resolver.is_current(now)
         if self._cached is None or self._cached[0] != self._zone.revision or not is_current_decision:
@@ -68,7 +68,7 @@ class ShortNameManager:
     def close(self) -> None:
         self._resolver.close()
 
-    def _recompute(self, now: float) -> Decision:
+    def _recompute(self, now: float) -> Assignment:
         zone = self._zone
         apex, ids = ".".join(zone.apex), zone.mesh_ids()
         entries, meshes = list(zone.host_entries()), zone.zones_by_network()

@@ -95,7 +95,7 @@ class Committer:
     def has_unpublished_documents(self) -> bool:
         return any(each.change.documents for each in self._pending.values())
 
-    def check_written(self) -> None:
+    def raise_if_write_failed(self) -> None:
         """Raise `LocalError` if the store could not write something, and has not done so since."""
         for pending in self._pending.values():
             if pending.failure is not None:

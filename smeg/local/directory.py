@@ -156,7 +156,7 @@ class MemberDirectory:
         live = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(live, min(limit, len(live))))
 
-    def ever_joined(self) -> set[NodeKey]:
+    def all_known_nodes(self) -> set[NodeKey]:
         """All nodes that are known to have been members."""
         return {certified.node for certified in self._credentials.values()}.union(self.former_members.nodes())
 

@@ -114,7 +114,7 @@ def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:
     """Each known node once, with its lowest rank."""
     admin_keys = (Candidate(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins)
     in_order = (
-        *(Candidate(key, node_id(key), (), _Rank.GONE) for key in directory.ever_joined()),
+        *(Candidate(key, node_id(key), (), _Rank.GONE) for key in directory.all_known_nodes()),
         *admin_keys,
         *named_members(directory.forgotten, _Rank.FORGOTTEN),
         *named_members(directory.with_hidden, _Rank.HIDDEN),

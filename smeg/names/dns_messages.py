@@ -76,13 +76,13 @@ class Responder:
         self._cache: dict[tuple[bool, bytes], bytes] = {}
         """The answers, by transport (True for TCP) and query. Queries and answers are stored without their id."""
         self._rate_limit = TokenBucket(RATE, BURST)
-        self.asked = 0
+        self.query_count = 0
         self.dropped = 0
         """Queries that the rate limit has dropped."""
 
     def answer(self, query: bytes, tcp: bool, now: float) -> bytes | None:
         """The answer to a query. None if the bytes are not a query, or if queries arrive faster than `RATE`."""
-        self.asked += 1
+        self.query_count += 1
         if not self._rate_limit.take(now):
             self.dropped += 1
             return None

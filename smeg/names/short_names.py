@@ -45,7 +45,7 @@ class MemberName(Struct, frozen=True):
     """The FQDN, such as `web.home.smeg`, which always works."""
 
 
-class Decision(Struct, frozen=True):
+class Assignment(Struct, frozen=True):
     assigned: Mapping[str, MemberName]
     """The short names that resolve to members."""
     clashes: tuple[ShortNameClash, ...]
@@ -71,7 +71,7 @@ class ShortNameOwners:
 
     def decide(
         self, names: Iterable[MemberName], lookups: Mapping[str, Lookup], now: float, serves_dns: bool = False
-    ) -> Decision:
+    ) -> Assignment:
         """Assign owners to the names. A new name that is not in `lookups` yet stays undecided. If several meshes have a
         new name, the first gets it. `serves_dns`: whether this host serves its hosts file to other machines."""
         names = list(names)
@@ -85,7 +85,7 @@ class ShortNameOwners:
                 assigned[name.label] = name
             if (competitor := _competitor(name, owner, lookup)) is not None:
                 clashes.append(ShortNameClash(name.label, name.long, competitor))
-        return Decision(assigned, tuple(clashes))
+        return Assignment(assigned, tuple(clashes))
 
     def _assign_owner(self, name: MemberName, lookup: Lookup | None, serves_dns: bool) -> str | None:
         """Record the owner of a short name if it can be decided now. Returns the owner, if there is one."""

@@ -151,7 +151,7 @@ class ZoneMeshes:
                 if record.is_exact and "." in key and is_in_force:
                     yield full_name(key, mesh_zone), mesh.addresses_of(record.target)
 
-    def given_names(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
+    def all_dns_records(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
         return ((mesh, record) for mesh in self.started.values() for record in mesh.dns_records.by_key.values())
 
     def _mesh_named(self, label: str) -> NamedMesh | None:

@@ -13,9 +13,9 @@ from operator import or_
 from msgspec import Struct
 
 from smeg.rules.access import Access, ResolvedRule, indexes
-from smeg.rules.entities import Entity, in_words, with_named_networks
+from smeg.rules.entities import Entity, format_names, with_named_networks
 from smeg.rules.parser import ALL
-from smeg.rules.services import EVERYTHING, Services, listed, union, without
+from smeg.rules.services import EVERYTHING, Services, format_services, union, without
 from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_subnets
 
 MAX_STEPS = 500_000
@@ -59,12 +59,12 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
         for sources, destinations in merged.items():
             names = describe(sources, destinations), describe(destinations, sources)
             if old == EVERYTHING:
-                yield Change(False, *names, f"everything but {listed(new)}" if new else "everything")
+                yield Change(False, *names, f"everything but {format_services(new)}" if new else "everything")
                 continue
             if gained := without(new, old):
-                yield Change(True, *names, listed(gained))
+                yield Change(True, *names, format_services(gained))
             if lost := without(old, new):
-                yield Change(False, *names, listed(lost))
+                yield Change(False, *names, format_services(lost))
 
 
 def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Services], Mapping[int, int]]:
@@ -96,7 +96,9 @@ def _changed_rules(before: Access, after: Access, describe: Callable[[int, int],
     for gains, rules in ((True, new - old), (False, old - new)):
         for sources, destinations, services in rules:
             if sources and destinations:
-                yield Change(gains, describe(sources, destinations), describe(destinations, sources), listed(services))
+                yield Change(
+                    gains, describe(sources, destinations), describe(destinations, sources), format_services(services)
+                )
 
 
 def _rule_keys(access: Access) -> set[tuple[int, int, Services]]:
@@ -144,6 +146,6 @@ def _describer(access: Access) -> Callable[[int, int], str]:
     def describe(bitmap: int, other_side: int) -> str:
         if bitmap not in names and other_side.bit_count() == 1:
             bitmap = bitmap & ~other_side or bitmap
-        return names.get(bitmap) or in_words((access.entities[index] for index in indexes(bitmap)), "and")
+        return names.get(bitmap) or format_names((access.entities[index] for index in indexes(bitmap)), "and")
 
     return describe

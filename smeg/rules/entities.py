@@ -234,7 +234,7 @@ def _parts(
     """
     for entity, whole in supernets:
         narrower = [(other, each) for other, each in supernets if each.prefixlen > whole.prefixlen]
-        if any(contains(each, network) for each in taken_by_mesh(whole, reserved)):
+        if any(contains(each, network) for each in reserved_overlaps(whole, reserved)):
             continue
         if any(each != other.networks[0] for other, each in narrower):
             continue
@@ -252,7 +252,7 @@ def reserved_networks(entities: Iterable[Entity]) -> NetworkIndex[Network]:
     return NetworkIndex((each, each) for networks in hosts for each in networks)
 
 
-def taken_by_mesh(shared: Network, reserved: NetworkIndex[Network]) -> list[Network]:
+def reserved_overlaps(shared: Network, reserved: NetworkIndex[Network]) -> list[Network]:
     """The reserved networks that overlap a shared subnet, without the mesh's space for mapped subnets."""
     around = (part for each in reserved.around(shared) for part in without_mapped_subnets(each))
     return [*reserved.inside(shared), *around]
@@ -272,7 +272,7 @@ def _part(entity: Entity, part: Network) -> tuple[Network, ...]:
     return tuple(type(each)((int(each.network_address) + offset, part.prefixlen)) for each in entity.networks)
 
 
-def in_words(entities: Iterable[Entity], conjunction: str) -> str:
+def format_names(entities: Iterable[Entity], conjunction: str) -> str:
     """The first few names, and how many more there are. There must be at least one."""
     names = sorted({entity.name.removesuffix("/128" if ":" in entity.name else "/32") for entity in entities})
     more = len(names) - MAX_SHOWN

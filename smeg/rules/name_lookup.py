@@ -29,7 +29,7 @@ class NameLookup:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
         self.warnings: Diagnostics = []
-        self.moved: list[str] = []
+        self.rebound: list[str] = []
         """The names that now resolve to another node than in the current rules."""
         self._rules = rules
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
@@ -69,7 +69,7 @@ class NameLookup:
         elif not found:
             self.mistakes.append((line, self._unknown_name_error(name)))
         elif current_ids and found[0].id not in current_ids:
-            self.moved.append(name)
+            self.rebound.append(name)
         self.ids[name] = tuple(entity.id for entity in found)
 
     def _unknown_name_error(self, name: str) -> str:

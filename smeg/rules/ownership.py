@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 
 from smeg.documents.keys import NodeKey
-from smeg.rules.entities import Entity, Kind, Network, contains, reserved_networks, taken_by_mesh
+from smeg.rules.entities import Entity, Kind, Network, contains, reserved_networks, reserved_overlaps
 from smeg.rules.network_index import NetworkIndex
 
 
@@ -41,7 +41,7 @@ class Ownership:
         # A part of a subnet owns only addresses that the whole subnet owns.
         location = entity.site, entity.via
         whole = next((each for each, subnet in around if (subnet.site, subnet.via) == location), network)
-        yield from taken_by_mesh(whole, self._reserved)
+        yield from reserved_overlaps(whole, self._reserved)
         for other, subnet in (*around, *self._subnets.inside(network)):
             wins_tie = other != subnet.networks[0] or (not is_local and not subnet.via.isdisjoint(viewers))
             if other.prefixlen > whole.prefixlen or (other == whole and is_unmapped and wins_tie):

@@ -9,7 +9,7 @@ from msgspec import Struct
 from smeg.rules.access import Access
 from smeg.rules.entities import Kind
 from smeg.rules.parser import ALL, PREFIXES, Rules, Test
-from smeg.rules.services import EVERYTHING, listed
+from smeg.rules.services import EVERYTHING, format_services
 from smeg.rules.verdicts import Evaluator, is_same_location
 
 
@@ -32,7 +32,7 @@ def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
 
 
 def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Finding]:
-    services_text = "anything" if test.services == EVERYTHING else listed(test.services)
+    services_text = "anything" if test.services == EVERYTHING else format_services(test.services)
     expectation = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
     sources = [each for each in evaluator.sides(test.source, is_source=True) if each.entity.can_initiate]
     destinations = evaluator.sides(test.destination, is_source=False)

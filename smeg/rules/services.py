@@ -145,7 +145,7 @@ def _subtract(service: Service, other: Service) -> Iterable[Service]:
     return [Service(service.protocol, first, last) for first, last in ranges if first <= last]
 
 
-def listed(services: Services) -> str:
+def format_services(services: Services) -> str:
     """Format the services for users."""
     if services == EVERYTHING:
         return "everything"

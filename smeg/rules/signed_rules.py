@@ -122,7 +122,7 @@ class CheckedRules(Struct, frozen=True):
     """The rules with the ids that belong to their names."""
     mistakes: Diagnostics
     warnings: Diagnostics = field(default_factory=list)
-    moved: tuple[str, ...] = ()
+    rebound: tuple[str, ...] = ()
     """Names that now resolve to other nodes than in the current rules."""
 
 
@@ -164,7 +164,7 @@ def check(
     failed += _networks_with_members(access, parsed.rules)
     warnings = [*parsed.warnings, *names.warnings, *_warnings(access, parsed.rules)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
-    return CheckedRules(signed, sorted(failed), sorted(warnings), tuple(names.moved))
+    return CheckedRules(signed, sorted(failed), sorted(warnings), tuple(names.rebound))
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:

@@ -66,11 +66,11 @@ def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately
     (refused,) = committer.failed(1, FULL, 0.0)
     assert (refused.request_id, refused.problem.code) == (7, FULL.code)
     with pytest.raises(LocalError, match="full"):
-        committer.check_written()
+        committer.raise_if_write_failed()
     committer.commit(Change(response={}, waits_for_annexes=True), request_id=8)
     assert committer.act(Schedule(1.0)) == [sent]
     assert committer.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",), number=1)], "the first command has its answer"
-    committer.check_written()
+    committer.raise_if_write_failed()
 
 
 def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undone() -> None:

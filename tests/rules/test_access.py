@@ -124,8 +124,8 @@ def test_a_member_that_takes_another_name_gains_nothing():
 def test_a_new_holder_of_a_name_in_the_present_rules_is_reported_before_it_gets_rights():
     present = signed([{"from": ["ada"], "to": ["web"]}])
     other = Entity(Kind.MEMBER, "other-id", "ada", (ip_network("fd53::9"),), frozenset([key("other")]))
-    assert check("allow: [{from: ada}]", (*ENTITIES[1:], other), {}, present).moved == ("ada",)
-    assert check("allow: [{from: bo}]", ENTITIES, {}, present).moved == ()
+    assert check("allow: [{from: ada}]", (*ENTITIES[1:], other), {}, present).rebound == ("ada",)
+    assert check("allow: [{from: bo}]", ENTITIES, {}, present).rebound == ()
 
 
 @pytest.mark.parametrize(

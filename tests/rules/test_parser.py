@@ -11,7 +11,7 @@ import pytest
 from smeg.errors import LocalError
 from smeg.rules.access import indexes
 from smeg.rules.parser import MAX_TEXT, read
-from smeg.rules.services import EVERYTHING, Service, listed, read_service, union, without
+from smeg.rules.services import EVERYTHING, Service, format_services, read_service, union, without
 from smeg.rules.signed_rules import SignedRules, check, check_proposal, pack
 from tests.rules.entities import BO, ENTITIES
 
@@ -182,7 +182,7 @@ def test_a_rule_that_is_not_understood_allows_nothing():
     [("22", "22"), ("22/tcp", "ssh"), ("443", "https"), ("443/tcp", "443/tcp"), ("1-5/udp", "1-5/udp")],
 )
 def test_services_are_named_as_people_know_them(text: str, words: str):
-    assert listed(read_service(text)) == words
+    assert format_services(read_service(text)) == words
 
 
 def test_services_are_united_and_subtracted():

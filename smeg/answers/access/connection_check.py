@@ -14,7 +14,7 @@ from smeg.model.membership.name_resolution import ambiguous, suggestion
 from smeg.rules.entities import Entity, Kind, as_network, host_name_resolver
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
-from smeg.rules.services import EVERYTHING, listed, read_service
+from smeg.rules.services import EVERYTHING, format_services, read_service
 from smeg.rules.signed_rules import SignedRules
 from smeg.rules.verdicts import Evaluator, Side
 
@@ -59,7 +59,7 @@ class ConnectionCheck:
             "allowed": verdict.allowed,
             "line": rule.line if rule is not None and rule.line else None,
             "rule": " ".join(map(str.strip, lines)),
-            "services": listed(verdict.reached),
+            "services": format_services(verdict.reached),
             "reason": verdict.reason,
             "notes": [*(f"nobody has {each} now" for each in unassigned), *filter(None, [verdict.note, *stale])],
         }

@@ -23,7 +23,7 @@ from smeg.model.settings.enforced_rules import read_body
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.rules.access import Access, indexes
 from smeg.rules.differences import differences
-from smeg.rules.entities import Entity, Kind, in_words, known_entities
+from smeg.rules.entities import Entity, Kind, format_names, known_entities
 from smeg.rules.lockout import Incoming, would_block
 from smeg.rules.name_lookup import Diagnostics
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed
@@ -85,7 +85,7 @@ class RulesReport:
         spoofable = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
         for kind, reason in _SPOOFING_REASONS.items():
             if found := [each for each in spoofable if each.kind is kind]:
-                yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {reason}"
+                yield f"the source address does not prove that a packet is from {format_names(found, 'or')}: {reason}"
 
     def _lost_rules(self, lost: ChangeVersion) -> LostRules:
         change = lost.change
@@ -120,7 +120,7 @@ class RulesReport:
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
         elif over_allowed and not problem:
-            names = in_words(over_allowed, "and")
+            names = format_names(over_allowed, "and")
             problem = f"takes {names} for part of a wide network; upgrade it to {FIXED_IN} or later"
         wanted_version = current.version if current is not None and current.value else 0
         liveness = self._view.state_of(key)
@@ -156,7 +156,7 @@ class RulesReport:
             "mistakes": _mistake_rows(checked.mistakes),
             "warnings": _mistake_rows(checked.warnings),
             "blocks_everything": not allows and not checked.mistakes,
-            "moved": list(checked.moved),  # Names that would be bound to another machine.
+            "moved": list(checked.rebound),  # Names that would be bound to another machine.
             "changes": [
                 {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
                 for each in changes

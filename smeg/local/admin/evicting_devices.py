@@ -33,7 +33,7 @@ def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: st
     }
     before, _ = read_evictions(mesh, annexes.body(EVICTED))
     if device.wireguard in before:
-        context.committer.check_written()
+        context.committer.raise_if_write_failed()
         return Change(response={**response, "changed": False})
     keys = keys_to_evict(context.facts, before, device)
     documents = _sign_setting(context, device.wireguard, reason)

@@ -62,7 +62,7 @@ class GrantCommands:
             until = min(max(after.expires, context.wall() + CERTIFICATE_LIFETIME), admin.grant.expires)
             self._renewer.offer(member, replace(after, expires=until))
         elif not documents:
-            context.committer.check_written()
+            context.committer.raise_if_write_failed()
         return Change(documents=documents, response=response, waits_for_annexes=after != before)
 
 

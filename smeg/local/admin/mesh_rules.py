@@ -94,7 +94,7 @@ class MeshRules(Behaviour):
         """Raises `LocalError` if the rules have errors. `meshes` has the names of this node's meshes by id."""
         directory = self._directory
         entities = known_entities(directory.facts.at(self._wall()))
-        former = map(node_id, directory.ever_joined())
+        former = map(node_id, directory.all_known_nodes())
         checked = check_proposal(text, entities, meshes, rules_of(self._merged_state().setting), former)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]

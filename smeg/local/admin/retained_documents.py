@@ -51,7 +51,7 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
         for each in member.certified.with_ancestors()
         if each.admin in certificates and each.serial <= until
     ]
-    nodes, used = directory.ever_joined(), directory.users_by_invite().keys()
+    nodes, used = directory.all_known_nodes(), directory.users_by_invite().keys()
     invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
     surviving_invites = used | {key for key, each in invites if each.issuer not in certificates}
     used_tags = set(map(tags.invitation_setting_name, used))

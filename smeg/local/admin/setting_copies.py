@@ -25,7 +25,7 @@ from smeg.model.settings.setting_kinds import KINDS, LAST_WRITER_WINS
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.schedule import Schedule
 
-PAUSE = 1.0
+SETTLE_SECONDS = 1.0
 """Seconds that an admin waits for further documents before it signs a copy, and again after it has signed one."""
 STAGGER = 3.0
 """Seconds that an admin waits for each longer-serving admin that is up, so that usually only one of them signs."""
@@ -50,7 +50,7 @@ class SettingCopies(Behaviour):
         lacks_documents = self._directory.is_catching_up or self._directory.facts.settings.loss is not None
         is_ready = self._due_at is not None and not (committer.has_unpublished_documents or lacks_documents)
         if is_ready and schedule.is_due(self._due_at):
-            self._due_at, self._paused_until = None, schedule.now + PAUSE
+            self._due_at, self._paused_until = None, schedule.now + SETTLE_SECONDS
             if self._context.authority.is_admin():
                 for sign in self._due_signatures:
                     committer.commit(Change(documents=sign().documents, retry=True))
@@ -105,7 +105,7 @@ class SettingCopies(Behaviour):
         if any(each.settings[0].by == own and summary(each.settings[0]).until for each in states.values()):
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
-        return PAUSE + STAGGER * (up.index(self._directory.own) if self._directory.own in up else len(up))
+        return SETTLE_SECONDS + STAGGER * (up.index(self._directory.own) if self._directory.own in up else len(up))
 
 
 def _is_simple(state: MergedState) -> bool:

@@ -43,7 +43,7 @@ REQUESTERS_PER_NEW_PEER = 8
 """The average number of nodes that request a test from a new peer at once, among those without an outside tester."""
 
 
-class Testers:
+class TesterSelector:
     """Selects testers for the node `own`."""
 
     def __init__(self, own: NodeKey, random: Random) -> None:
@@ -135,7 +135,7 @@ def _has_public_ipv4(record: Record) -> bool:
 class FallbackPeer:
     """Lets a client act as a peer while all peers are dead."""
 
-    def __init__(self, testers: Testers) -> None:
+    def __init__(self, testers: TesterSelector) -> None:
         self._testers = testers
         self._alone_since: float | None = None
         self._dead_peers: frozenset[NodeKey] | None = None
@@ -168,7 +168,7 @@ class Reachability:
     def __init__(self, mesh: str, own: NodeKey, random: Random, entropy: Entropy) -> None:
         self._random = random
         self._entropy = entropy
-        self._testers = Testers(own, random)
+        self._testers = TesterSelector(own, random)
         self._hysteresis = Hysteresis()
         self._retry_backoff = Backoff(None, *INCONCLUSIVE_BACKOFF, 2 * INCONCLUSIVE_BACKOFF[1])
         self._fallback = FallbackPeer(self._testers)

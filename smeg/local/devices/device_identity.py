@@ -35,7 +35,7 @@ def grant_to_device(
         raise LocalError("bad-argument", f"{device.name} is a device, so it can only have tags", "give only --tag")
     documents, all_tags = change_tags(context, peer, device, arguments.get("tags", ()), arguments.get("revoke") is True)
     if not documents:
-        context.committer.check_written()
+        context.committer.raise_if_write_failed()
     response = NodePermissions(
         name=device.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
         already=not documents, changed=bool(documents),

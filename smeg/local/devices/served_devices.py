@@ -23,7 +23,7 @@ from smeg.problems.members import DEVICE_KEY_CONFLICT, TOO_MANY_DEVICES
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
 
-GONE_AFTER_SECONDS = 600
+DISCONNECTED_AFTER_SECONDS = 600
 """A device without a handshake for so long is no longer connected. One that is switched on has one every 2 minutes."""
 REFRESH_SECONDS = 3600
 """The published time of a connected device is at most about this old."""
@@ -108,7 +108,7 @@ class ServedDevices(Behaviour):
             else:
                 self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
         at = self._seen.handshakes.get(key, last.at)
-        remaining = at + GONE_AFTER_SECONDS - wall if 0 < at <= wall else 0
+        remaining = at + DISCONNECTED_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:
             self._schedule_update(now + remaining)
         return HandshakeReport(epoch, at, remaining > 0)

@@ -13,7 +13,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
 from smeg.local.devices.backup_peers import devices_backed_by
-from smeg.local.devices.served_devices import GONE_AFTER_SECONDS, TAKEOVER_BURST, TAKEOVER_INTERVAL_SECONDS
+from smeg.local.devices.served_devices import DISCONNECTED_AFTER_SECONDS, TAKEOVER_BURST, TAKEOVER_INTERVAL_SECONDS
 from smeg.membership.core import Membership
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
@@ -103,7 +103,7 @@ def test_a_device_that_stays_connected_causes_no_gossip_until_it_is_gone() -> No
         counters.add(annexes(member)[peer.key][LABEL].counter)
     assert (len(counters), rows(member)[0]["connected"]) == (1, True)
     assert presence(member) == presence(peer) == ("online", None)
-    world.run(GONE_AFTER_SECONDS)
+    world.run(DISCONNECTED_AFTER_SECONDS)
     peer.crash()
     peer.start()
     world.run(20.0)
