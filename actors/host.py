@@ -116,18 +116,18 @@ class HostActor(Actor):
     def act(self, schedule: Schedule) -> Iterator[Message]:
         if self._is_released:
             return
-        is_due = schedule.is_due(self._times.next)
+        is_due = schedule.is_due(self._times.next_at)
         yield from self._load_filters(self._filters.keys() if is_due else self._new_filters)
         if self._awaits_meshes(schedule):
-            self._times.next = None
+            self._times.next_at = None
         elif is_due or self._current_inputs() != self._inputs:
             interval = interval_after(self._reconcile(), self._has_rules())
-            self._times.checked(schedule.now, self.runtime.now(), interval)
+            self._times.record_check(schedule.now, self.runtime.now(), interval)
         if self._outcome is not None:
             self._route_check.act(self._outcome.layout, self._tunnels, schedule)
             if self._route_check.needs_layout_at is not None:
                 self._times.check_after_pause(self._route_check.needs_layout_at)
-            schedule.wake_at(self._times.next)
+            schedule.wake_at(self._times.next_at)
             self._counters.act(schedule)
         self._poll_descriptors(schedule)
         yield from self._report(schedule)

@@ -45,7 +45,7 @@ class LinkStatus:
         self._reached_hosts.pop(mesh, None)
 
     def redial(self, outbox: Outbox, schedule: Schedule) -> None:
-        for due in self.monitored.due(schedule):
+        for due in self.monitored.take_due(schedule):
             if outbox.transport.reaches(due.curve):
                 self.monitored.reached(due.curve)
                 continue

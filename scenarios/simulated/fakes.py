@@ -184,7 +184,7 @@ class Prober(Actor):
 class NullPort:
     """A `smeg.relaying.port.WireGuardPort` that receives nothing and discards what is sent."""
 
-    opened = True
+    is_usable = True
     descriptors: tuple[int, ...] = ()
     last_offload = OffloadResult()
 
@@ -243,10 +243,10 @@ class LiteralUnderlay:
     def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         return []
 
-    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
+    def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         pass
 
-    def echoes(self) -> list[tuple[IPv6Address, int, float]]:
+    def take_echo_replies(self) -> list[tuple[IPv6Address, int, float]]:
         return []
 
     def open_port(self, port: int) -> WireGuardPort:

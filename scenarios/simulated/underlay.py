@@ -67,7 +67,7 @@ class InternetUnderlay(LiteralUnderlay):
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return tuple(Endpoint(address, port) for address in self._site.addresses)
 
-    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
+    def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         """Send only the pings that test a tunnel. RTT and path MTU are not measured, and no reply is reported."""
         if number == HOST_PING:
             for device in self._wireguard.devices[self._site.name].values():

@@ -20,26 +20,26 @@ LONGEST_PAUSE = 1.0
 
 class CheckTimes:
     def __init__(self) -> None:
-        self.next: float | None = None
+        self.next_at: float | None = None
         """None while no check is planned."""
         self._paused_until = 0.0
         self._last_duration = inf
         """The seconds that the last check took."""
 
     def check_by(self, time: float) -> None:
-        self.next = time if self.next is None else min(self.next, time)
+        self.next_at = time if self.next_at is None else min(self.next_at, time)
 
     def check_after_pause(self, time: float) -> None:
         """Like `check_by`, but rate limited (`PAUSE_FACTOR`)."""
         self.check_by(max(time, self._paused_until))
 
-    def checked(self, began: float, ended: float, interval: float) -> None:
+    def record_check(self, began: float, ended: float, interval: float) -> None:
         """Record a finished check. An early check does not cancel the scheduled one."""
         # Use the faster of the last two checks, because the host may have been frozen during one.
         duration, self._last_duration = min(self._last_duration, ended - began), ended - began
         self._paused_until = ended + min(PAUSE_FACTOR * duration, max(LONGEST_PAUSE, 4 * duration))
-        if self.next is not None and self.next <= began:
-            self.next = None
+        if self.next_at is not None and self.next_at <= began:
+            self.next_at = None
         self.check_by(ended + interval)
 
 

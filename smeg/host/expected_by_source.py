@@ -68,9 +68,8 @@ def _senders(layout: Layout) -> Iterator[_Sender]:
     facts = layout.facts
     rule_sources = (rule.source for each in facts.foreign_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]
-    for address in dict.fromkeys(
-        map(sample_of, (*rule_sources, *layout.routed_subnets, *(each.network for each in own)))
-    ):
+    networks = (*rule_sources, *layout.routed_subnets, *(each.network for each in own))
+    for address in dict.fromkeys(map(sample_of, networks)):
         interface = link_at(address, facts) or _interface_towards(address, facts)
         if interface and all(address != each.ip for each in own):
             yield _Sender(address, interface)

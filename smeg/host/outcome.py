@@ -47,12 +47,13 @@ class ApplyResult(Struct, frozen=True):
     kill_switch_remains: bool = False
     """Whether the kill switch is still in the kernel although it is no longer wanted."""
     owned_table_error: str = ""
+    """Why the copies of the tables that other processes cannot flush (`flags owner`) are missing."""
     boot_problem: Problem | None = None
     routing_problems: tuple[Problem, ...] = ()
     sysctl_problem: Problem | None = None
     sysctls: Sysctls = field(default_factory=dict)
     """The values that the kernel has now."""
-    closed: Mapping[Opening, Problem] = field(default_factory=dict)
+    blocked_openings: Mapping[Opening, Problem] = field(default_factory=dict)
     """The forwarded traffic that a foreign firewall still blocks."""
     firewall_failures: tuple[str, ...] = ()
     """The errors with foreign firewalls that block no traffic."""
@@ -61,7 +62,9 @@ class ApplyResult(Struct, frozen=True):
     def is_worth_retrying(self) -> bool:
         """Whether something has failed that may work at the next attempt."""
         is_missing = nft_remedy(self.table_error) == "nft_missing"
-        return bool((self.table_error and not is_missing) or self.boot_problem or self.routing_problems or self.closed)
+        return bool(
+            (self.table_error and not is_missing) or self.boot_problem or self.routing_problems or self.blocked_openings
+        )
 
 
 class Outcome(Struct, frozen=True, dict=True):
@@ -87,7 +90,7 @@ class Outcome(Struct, frozen=True, dict=True):
             yield applied.sysctl_problem
         for mesh in self.layout.meshes:
             yield from filter(None, (self._forwarding_problem(mesh, 4), self._forwarding_problem(mesh, 6)))
-        yield from applied.closed.values()
+        yield from applied.blocked_openings.values()
         if (self.layout.is_exit or self.layout.devices) and self.dns_problem is not None:
             yield self.dns_problem
         if self.layout.devices and applied.table_error:
@@ -205,7 +208,7 @@ class Outcome(Struct, frozen=True, dict=True):
         """Why forwarding fails. A firewall that smegmesh does not manage is ignored, as its rules may be misread."""
         if family == 4 and self.applied.routing_problems:
             return self.applied.routing_problems[0]
-        blocked = self.applied.closed.items() if self.layout.settings.opens_firewalls else ()
+        blocked = self.applied.blocked_openings.items() if self.layout.settings.opens_firewalls else ()
         own = (
             problem for opening, problem in blocked if (opening.interface, opening.family) == (mesh.interface, family)
         )

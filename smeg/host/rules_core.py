@@ -18,6 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import count
 from random import Random
+from typing import NamedTuple
 
 from msgspec import Struct, field
 
@@ -46,6 +47,13 @@ DryRunTables = Callable[[str], DryRunRulesTable]
 """Returns the in-memory table of an interface."""
 
 
+class _Enforcement(NamedTuple):
+    version: int = 0
+    error: str = ""
+    fallback: FallbackPolicy = FallbackPolicy.OPEN
+    """What applies instead, if the rules could not be loaded."""
+
+
 class _Mesh(Struct):
     """The table of one mesh, and everything that it is computed from."""
 
@@ -69,9 +77,8 @@ class _Mesh(Struct):
     """The inputs of the last `FilterWanted`, to skip an unchanged table."""
     loading: tuple[int, float] | None = None
     """The sequence number and the time of the `FilterWanted` that awaits its `FilterLoaded`."""
-    enforced: tuple[int, str, FallbackPolicy] = (0, "", FallbackPolicy.OPEN)
-    """The version of the rules. After a load failure, also the error and the fallback behaviour."""
-    reported: tuple[int, str, FallbackPolicy] = (0, "", FallbackPolicy.OPEN)
+    enforced: _Enforcement = _Enforcement()
+    reported: _Enforcement = _Enforcement()
     """The value of `enforced` that the other members know."""
     report_at: float | None = None
 
@@ -84,7 +91,7 @@ class _Mesh(Struct):
 
     @property
     def knows_rules(self) -> bool:
-        """A node that joins gets the rules together with the other members."""
+        """Whether the rules have arrived. A joining node gets them together with the member list."""
         return (self.started and self.has_facts) or len(self.facts.members) > 1
 
     @property
@@ -138,7 +145,7 @@ class Rules(Scheduled):
             if schedule.is_due(mesh.report_at):
                 mesh.report_at = None
                 mesh.reported = mesh.enforced
-                yield m.RulesEnforced(mesh.id, *mesh.enforced[:2])
+                yield m.RulesEnforced(mesh.id, mesh.enforced.version, mesh.enforced.error)
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh.id: enforcement_problems(*mesh.enforced) for mesh in self._meshes.values()}
@@ -184,11 +191,12 @@ class Rules(Scheduled):
             yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
 
     def _record_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
-        if mesh.loading is not None and mesh.loading[0] == loaded.number:
+        number, sent_at = mesh.loading or (None, now)
+        if number == loaded.number:
             if mesh.paused_until:
-                mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - mesh.loading[1])
+                mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - sent_at)
             mesh.loading = None
-        mesh.enforced = loaded.version, loaded.error, loaded.instead
+        mesh.enforced = _Enforcement(loaded.version, loaded.error, loaded.instead)
         if mesh.enforced != mesh.reported and mesh.report_at is None:
             mesh.report_at = now + self._random.uniform(0, len(mesh.facts.members) / REPORTS_PER_SECOND)
 

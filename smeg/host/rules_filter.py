@@ -1,8 +1,7 @@
 """Generates the nftables table that enforces a mesh's access rules (ACL). The table outlives the daemon.
 
 Every packet of a connection is tested, in both directions, by the addresses and the port with which the connection
-began (`ct original`). So open connections end as soon as they are no longer allowed. Other tables can still reject what
-this one accepts.
+began (`ct original`). So open connections end once they are no longer allowed. Other tables may still reject them.
 
 The rules apply to the mesh's addresses on any input interface: the mesh's own, the one kept during a key rotation,
 another mesh's, or that of a subnet shared in both directions.

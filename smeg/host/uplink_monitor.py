@@ -69,7 +69,7 @@ class UplinkMonitor:
     def record(self, increments: Counter[str], now: float) -> None:
         """`increments` has the growth of each nftables counter since the last call."""
         if increments[_REPLIES] or now >= self._last_at + self._expires_after:
-            self.forget()
+            self.reset()
         if increments[_REPLIES]:
             self._answered_at = now
             self._backoff.succeeded()
@@ -79,7 +79,7 @@ class UplinkMonitor:
             if self._has_enough_buckets() and now - self._first_at >= SILENT_SECONDS and not self.is_down:
                 self.is_down, self._expires_after = True, self._backoff.failed(now)
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Discard the unanswered requests so far, and consider the uplink up."""
         self.is_down, self._unanswered_buckets, self._expires_after = False, set(), EXPIRY_SECONDS
 

@@ -127,13 +127,13 @@ class PathMeter:
     def _send(self, echo: Echo) -> None:
         member = self._planner.view.members.get(echo.to)
         if member is not None:
-            self._underlay.echo(self._interface.name, member.address, echo.number, echo.size)
+            self._underlay.send_echo(self._interface.name, member.address, echo.number, echo.size)
         elif any(route.via == echo.to for route in self._devices):
-            self._underlay.echo(self._interface.name, overlay_address(self._mesh, echo.to), echo.number, echo.size)
+            self._underlay.send_echo(self._interface.name, overlay_address(self._mesh, echo.to), echo.number, echo.size)
 
     def _read_replies(self) -> list[Message]:
         out: list[Message] = []
-        for address, number, seconds in self._underlay.echoes():
+        for address, number, seconds in self._underlay.take_echo_replies():
             key = self._planner.view.members.at(address) or min(longest_matches([address], self._devices), default=None)
             if key is not None and number == HOST_PING:
                 out.append(m.HostProbeAnswered(self._mesh, key))

@@ -25,10 +25,10 @@ class Underlay(Resolver, Protocol):
         """A descriptor that becomes readable when a packet passes the interface that was last given to
         `recent_addresses`. None if this cannot be noticed."""
 
-    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
+    def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         """Send an ICMPv6 echo request of `size` bytes through an interface."""
 
-    def echoes(self) -> list[tuple[IPv6Address, int, float]]:
+    def take_echo_replies(self) -> list[tuple[IPv6Address, int, float]]:
         """The echo replies since the last call: the sender, the sequence number, and the RTT in seconds."""
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:

@@ -2,8 +2,8 @@
 (`roll_call.py`).
 
 - The leader is the live peer with the lowest key. It starts an epoch every interval, and has no other power.
-- While the mesh is *calm* (no member changes its state), epochs are further apart, because heartbeats detect failures.
-- If no epoch comes for three intervals (26 while calm), any node starts one as a *challenge*. A leader that does not
+- While the mesh is *idle* (no member changes its state), epochs are further apart, because heartbeats detect failures.
+- If no epoch comes for three intervals (26 while idle), any node starts one as a *challenge*. A leader that does not
   answer the challenge is pruned. This is rarely needed: the failure detector finds a dead leader sooner.
 - An isolated peer starts epochs itself, because the leader may be on the other side of a partition.
 """
@@ -21,9 +21,9 @@ from smeg.liveness.roll_call import SILENT_EPOCHS, RollCall
 from smeg.schedule import Schedule
 
 IDLE_INTERVALS = 24
-"""Intervals between two epochs while the mesh is calm."""
+"""Intervals between two epochs while the mesh is idle."""
 IDLE_AFTER_INTERVALS = 6
-"""Intervals without a change after which the mesh is calm."""
+"""Intervals without a change after which the mesh is idle."""
 ISOLATED_INTERVALS = (1.1, 1.3)
 """The range of random intervals without an epoch after which an isolated peer starts one."""
 
@@ -70,7 +70,7 @@ class Leadership:
 
     def update(self, now: float) -> None:
         """Determine the leader, after the members or their states have changed."""
-        self._end_calm(now)
+        self._end_idle(now)
         leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.offline), None)
         if leader != self.leader:
             self.leader = leader
@@ -89,7 +89,7 @@ class Leadership:
         """Do not count a pause of this process as silence of the leader."""
         self._waiting_since = min(now, self._waiting_since + seconds)
 
-    def _is_calm(self, at: float) -> bool:
+    def _is_idle(self, at: float) -> bool:
         # Members of older versions expect an epoch in every interval, and would prune the leader.
         is_supported = self._has_heartbeats and self._recipients.members.all_support_idle_epochs
         if not is_supported or self._isolation.is_active:
@@ -97,11 +97,11 @@ class Leadership:
         return at > self._last_change_at + IDLE_AFTER_INTERVALS * self._interval
 
     def epoch_interval(self, now: float) -> float:
-        return IDLE_INTERVALS * self._interval if self._is_calm(now) else self._interval
+        return IDLE_INTERVALS * self._interval if self._is_idle(now) else self._interval
 
-    def _end_calm(self, now: float) -> None:
+    def _end_idle(self, now: float) -> None:
         """Have the next epoch start within an interval."""
-        if self._is_calm(now):
+        if self._is_idle(now):
             self._waiting_since = max(self._waiting_since, now - self._interval)
             if self._next_epoch_at is not None:
                 self._next_epoch_at = min(self._next_epoch_at, now + self._jitter())
@@ -122,11 +122,11 @@ class Leadership:
         if self._challenge_epoch is not None:
             return self._waiting_since + self._roll_call.grace
         if self._isolation.since is not None:
-            # The mesh may have been calm until the isolation began, and the last epoch long ago.
+            # The mesh may have been idle until the isolation began, and the last epoch long ago.
             since = max(self._waiting_since, self._isolation.since - self._interval)
             return since + (self._isolated_intervals if self._recipients.is_peer else SILENT_EPOCHS) * self._interval
-        calm_extra = IDLE_INTERVALS - 1 if self._is_calm(self._waiting_since + self._interval) else 0
-        return self._waiting_since + (SILENT_EPOCHS + calm_extra) * self._interval
+        idle_extra = IDLE_INTERVALS - 1 if self._is_idle(self._waiting_since + self._interval) else 0
+        return self._waiting_since + (SILENT_EPOCHS + idle_extra) * self._interval
 
     @property
     def is_challenged(self) -> bool:

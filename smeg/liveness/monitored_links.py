@@ -163,8 +163,8 @@ class MonitoredLinks:
 
     # Dialling.
 
-    def due(self, schedule: Schedule) -> list[Redial]:
-        """Take the members to dial now, and schedule their next attempts."""
+    def take_due(self, schedule: Schedule) -> list[Redial]:
+        """The members to dial now. Each is due again later, until it is reached or no longer monitored."""
         found = []
         for curve in [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]:
             endpoints = self._address_book.endpoints_of(curve)

@@ -37,7 +37,7 @@ class LocalAddresses:
         self.changes = 0
         """Grows whenever the packets of a host arrive at another address than before."""
 
-    def arrived(self, source: Endpoint, local: str, in_session: bool) -> None:
+    def note_arrival(self, source: Endpoint, local: str, in_session: bool) -> None:
         """Note that a packet has arrived at `local`. Only a packet `in_session` replaces the earlier addresses."""
         key = source.host, source.port
         known = self._by_endpoint.get(key, ())

@@ -21,7 +21,7 @@ class OffloadResult(NamedTuple):
 class WireGuardPort(Protocol):
     """Sends and receives relayed packets and probes, which this host's WireGuard does not handle."""
 
-    opened: bool
+    is_usable: bool
     """Whether this process may use the port."""
     local_addresses: LocalAddresses
     """The local address at which each sender's packets arrive. `received` updates it."""

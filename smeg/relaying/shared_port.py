@@ -81,7 +81,7 @@ class SharedPort:
     @property
     def is_usable(self) -> bool:
         """Whether this process can send and receive on the port. Otherwise it can neither relay nor probe."""
-        return self._port is not None and self._port.opened
+        return self._port is not None and self._port.is_usable
 
     @property
     def descriptors(self) -> frozenset[int]:
@@ -93,7 +93,7 @@ class SharedPort:
         self._port = port
         self._flows = frozenset(port.offloaded_flows())
         for flow in self._flows:
-            port.local_addresses.arrived(flow.to, flow.local, in_session=True)
+            port.local_addresses.note_arrival(flow.to, flow.local, in_session=True)
         if self._flows:
             self._table.set_endpoints(self._read_stats(), (), self._clock())
             self._table.resume(self._flows, self._clock())

@@ -92,7 +92,7 @@ class Names(LiteralUnderlay):
         self.asked: list[Endpoint] = []
         self.echoed: list[IPv6Address] = []
 
-    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
+    def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         self.echoed.append(to)
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:

@@ -7,25 +7,25 @@ from smeg.host.check_times import CHECK_EVERY, LONGEST_PAUSE, CheckTimes
 
 def test_early_checks_do_not_put_off_the_regular_check() -> None:
     times = CheckTimes()
-    times.checked(0.0, 0.0, CHECK_EVERY)
-    times.checked(10.0, 10.0, CHECK_EVERY)
-    assert times.next == CHECK_EVERY
-    times.checked(CHECK_EVERY, CHECK_EVERY, CHECK_EVERY)
-    assert times.next == 2 * CHECK_EVERY
+    times.record_check(0.0, 0.0, CHECK_EVERY)
+    times.record_check(10.0, 10.0, CHECK_EVERY)
+    assert times.next_at == CHECK_EVERY
+    times.record_check(CHECK_EVERY, CHECK_EVERY, CHECK_EVERY)
+    assert times.next_at == 2 * CHECK_EVERY
 
 
 def test_changes_by_other_programs_wait_for_the_pause_and_commands_do_not() -> None:
     times = CheckTimes()
-    times.checked(0.0, 0.125, CHECK_EVERY)
+    times.record_check(0.0, 0.125, CHECK_EVERY)
     times.check_after_pause(0.25)
-    assert times.next == 0.125 + LONGEST_PAUSE
+    assert times.next_at == 0.125 + LONGEST_PAUSE
     times.check_by(0.5)
-    assert times.next == 0.5
+    assert times.next_at == 0.5
 
 
 def test_a_check_during_which_the_host_stood_still_causes_no_long_pause() -> None:
     times = CheckTimes()
-    times.checked(0.0, 0.125, CHECK_EVERY)
-    times.checked(CHECK_EVERY + 1, 100.0, CHECK_EVERY)
+    times.record_check(0.0, 0.125, CHECK_EVERY)
+    times.record_check(CHECK_EVERY + 1, 100.0, CHECK_EVERY)
     times.check_after_pause(105.0)
-    assert times.next == 105.0
+    assert times.next_at == 105.0

@@ -56,7 +56,7 @@ def test_an_exit_waits_for_its_dns_server_and_fails_with_it() -> None:
 
 def test_a_closed_firewall_withdraws_an_offer_unless_it_is_left_to_its_owner() -> None:
     closed = {each: Problem("packet-filter", "it drops") for each in OFFERING.plan().openings if each.family == 4}
-    found = outcome(OFFERING, closed=closed)
+    found = outcome(OFFERING, blocked_openings=closed)
     assert judged(found) == ({LAN_6}, {DEFAULT, mapped(LAN)}, {"packet-filter"})
     layout = replace(found.layout, settings=replace(found.layout.settings, opens_firewalls=False))
     assert judged(replace(found, layout=layout)) == (ALL, set(), {"packet-filter"})

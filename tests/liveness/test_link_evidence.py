@@ -46,7 +46,7 @@ def core(*endpoints: Endpoint, node: Node = PEER) -> MonitoredLinks:
 
 def next_redial(made: MonitoredLinks) -> float | None:
     schedule = Schedule(0.0)
-    assert made.due(schedule) == []
+    assert made.take_due(schedule) == []
     return schedule.deadline
 
 
@@ -61,7 +61,7 @@ def disconnected(*endpoints: Endpoint, reached: Endpoint | None = None) -> Monit
     if reached is not None:
         made.connected(KEY, reached)
     made.disconnected(KEY, 10.0)
-    assert made.due(Schedule(10.0)) == [Redial(KEY, endpoints, reached)]
+    assert made.take_due(Schedule(10.0)) == [Redial(KEY, endpoints, reached)]
     made.set_dialled_endpoints(KEY, endpoints)
     return made
 
@@ -108,7 +108,7 @@ def test_a_refusal_at_the_former_endpoint_of_a_member_is_no_evidence() -> None:
     made = core(A)
     made.connected(KEY, B)
     made.disconnected(KEY, 10.0)
-    made.due(Schedule(10.0))
+    made.take_due(Schedule(10.0))
     made.set_dialled_endpoints(KEY, (A,))
     assert outcomes(made, (B, Outcome.REFUSED)) == []
     assert outcomes(made, (A, Outcome.REFUSED)) == [REFUSED]
@@ -156,8 +156,8 @@ def test_a_lost_member_is_dialled_every_second_or_two() -> None:
     made.disconnected(KEY, 10.0)
     times = list[float]()
     while (due := next_redial(made)) is not None and len(times) < 6:
-        assert made.due(Schedule(due - 0.01)) == []
-        assert len(made.due(Schedule(due))) == 1
+        assert made.take_due(Schedule(due - 0.01)) == []
+        assert len(made.take_due(Schedule(due))) == 1
         times.append(due)
     assert len(times) == 6
     assert all((1.0 <= later - earlier <= 2.0 for earlier, later in pairwise(times)))
@@ -169,7 +169,7 @@ def test_a_member_that_drops_every_connection_is_not_dialled_in_a_tight_loop() -
     made.disconnected(KEY, 10.0)
     for step in range(60):
         now = 10.0 + step / 20
-        if made.due(Schedule(now)):
+        if made.take_due(Schedule(now)):
             dialled += 1
             made.connected(KEY, A)
             made.disconnected(KEY, now + 0.049)
@@ -182,7 +182,7 @@ def seconds_until_refused() -> float:
     made = disconnected(A, reached=A)
     made.attempt_failed(KEY, A, Outcome.ACCEPTED, 10.0)
     while (now := next_redial(made)) is not None:
-        assert made.due(Schedule(now))
+        assert made.take_due(Schedule(now))
         if made.attempt_failed(KEY, A, Outcome.ACCEPTED if now < 10.05 else Outcome.REFUSED, now):
             return now - 10.0
     raise AssertionError("it is not tried again")
@@ -198,7 +198,7 @@ def test_a_failed_handshake_is_retried_quickly_a_few_times() -> None:
     made.disconnected(KEY, 10.0)
     now, waits = 10.0, list[float]()
     for _ in range(QUICK_RETRIES + 1):
-        assert made.due(Schedule(now))
+        assert made.take_due(Schedule(now))
         assert made.attempt_failed(KEY, A, Outcome.ACCEPTED, now) == []
         again = next_redial(made)
         assert again is not None
@@ -206,7 +206,7 @@ def test_a_failed_handshake_is_retried_quickly_a_few_times() -> None:
         now = again
     assert all(QUICK_RETRY_SECONDS[0] - 1e-06 <= wait <= QUICK_RETRY_SECONDS[1] + 1e-06 for wait in waits[:-1])
     assert waits[-1] >= RETRY_SECONDS[0] - 1e-06
-    made.due(Schedule(now))
+    made.take_due(Schedule(now))
     assert made.attempt_failed(KEY, A, Outcome.REFUSED, now) == [REFUSED]
 
 
@@ -221,7 +221,7 @@ def test_a_member_that_is_no_longer_watched_is_not_dialled() -> None:
         end(made)
         assert next_redial(made) is None
         made.disconnected(KEY, 11.0)
-        assert not made.due(Schedule(11.0))
+        assert not made.take_due(Schedule(11.0))
 
 
 def test_a_client_is_not_dialled_whatever_its_record_names() -> None:
@@ -229,6 +229,6 @@ def test_a_client_is_not_dialled_whatever_its_record_names() -> None:
     made = core(A, node=CLIENT)
     curve = x25519_public(CLIENT.curve)
     made.disconnected(curve, 10.0)
-    assert not made.due(Schedule(10.0))
+    assert not made.take_due(Schedule(10.0))
     made.set_dialled_endpoints(curve, (A,))
     assert not made.attempt_failed(curve, A, Outcome.REFUSED, 10.0)

@@ -20,7 +20,7 @@ class Port:
     """WireGuard's port. A test puts packets into `arriving`, and finds in `sent` what has left."""
 
     descriptors = (7,)
-    opened = True
+    is_usable = True
     last_offload = OffloadResult()
 
     def __init__(self) -> None:
@@ -50,7 +50,7 @@ class Port:
         arrived, self.arriving = self.arriving, []
         for source, packet in arrived:
             if source in self.dialled:
-                self.local_addresses.arrived(source, self.dialled[source], packet.startswith((DATA, RESPONSE)))
+                self.local_addresses.note_arrival(source, self.dialled[source], packet.startswith((DATA, RESPONSE)))
         return iter(arrived)
 
     def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:

@@ -75,6 +75,6 @@ def test_own_probes_also_leave_from_the_routed_address(bench: Bench) -> None:
 def test_a_flood_of_strangers_is_forgotten_and_members_are_not(bench: Bench) -> None:
     strangers = [Endpoint("203.0.113.99", port) for port in range(1, MAX_NON_MEMBERS + 1)]
     for stranger in strangers:
-        bench.port.local_addresses.arrived(stranger, FIRST, in_session=False)
+        bench.port.local_addresses.note_arrival(stranger, FIRST, in_session=False)
     bench.passed(2.0)
     assert [bench.port.local_addresses.latest(each) for each in (strangers[0], B)] == [DEFAULT_SOURCE, SECOND]

@@ -130,7 +130,7 @@ def test_a_backlog_of_initiations_is_forwarded_newest_first() -> None:
 def test_a_burst_of_responses_changes_the_filter_once_and_before_any_response_leaves(monkeypatch) -> None:
     bench, filters = Bench(), []
     monkeypatch.setattr(
-        bench.port, "receive_sessions", lambda numbers: filters.append((len(numbers), bench.port.sent[:]))
+        bench.port, "set_session_filter", lambda numbers: filters.append((len(numbers), bench.port.sent[:]))
     )
     bench.passed(2.0, *((A, initiate(BOB, number)) for number in range(100, 110)))
     assert bench.passed(2.1, *((B, answer(number + 100, number)) for number in range(100, 110))) == [A] * 10

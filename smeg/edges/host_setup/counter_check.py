@@ -51,7 +51,7 @@ class CounterCheck:
             self.internet = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET_PROBLEM]
         # A firewall that is known to block traffic already has its own problem, with the commands that fix it.
-        has_known_problem = outcome.applied.table_error or outcome.applied.closed
+        has_known_problem = outcome.applied.table_error or outcome.applied.blocked_openings
         self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:
             self.problems, self._drops, self.internet = [], DropMonitor(), UplinkMonitor()
@@ -59,7 +59,7 @@ class CounterCheck:
 
     def reset(self) -> None:
         """Discard the evidence so far, as after a suspend or a change of network."""
-        self.internet.forget()
+        self.internet.reset()
         self.problems, self._drops, self._raw_counters = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:

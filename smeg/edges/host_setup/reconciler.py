@@ -82,7 +82,7 @@ class HostReconciler:
             routing_problems=routing_problems,
             sysctl_problem=sysctl_problem,
             sysctls=self._sysctls.read(_interface_names(facts)),
-            closed=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),  # The traffic still blocked.
+            blocked_openings=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),
             firewall_failures=tuple(self._firewalls.failures),
         )
 

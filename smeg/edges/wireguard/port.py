@@ -67,7 +67,7 @@ class WireGuardPort:
         with suppress(OSError):
             for family in (socket.AF_INET, socket.AF_INET6):
                 self._sockets[family] = self._open(family)
-        self.opened = socket.AF_INET in self._sockets
+        self.is_usable = socket.AF_INET in self._sockets
 
     @property
     def descriptors(self) -> tuple[int, ...]:
@@ -107,7 +107,7 @@ class WireGuardPort:
         return self._background.result
 
     def offloaded_flows(self) -> Collection[Flow]:
-        return self._offload.offloaded_flows() if self.opened else ()
+        return self._offload.offloaded_flows() if self.is_usable else ()
 
     def flush_flows(self) -> None:
         self._background.close()
@@ -123,7 +123,7 @@ class WireGuardPort:
                 if len(datagram) >= _UDP_HEADER.size:
                     source, address = _decode_addresses(host, datagram[:2], local)
                     batch = datagram[_UDP_HEADER.size :]
-                    self.local_addresses.arrived(source, address, batch[:4] in (DATA, RESPONSE))
+                    self.local_addresses.note_arrival(source, address, batch[:4] in (DATA, RESPONSE))
                     for payload in split_gro_batch(batch):
                         yield source, payload
 

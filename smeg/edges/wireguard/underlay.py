@@ -34,12 +34,12 @@ class Underlay(Resolver):
     def traffic_descriptor(self) -> int | None:
         return self._traffic.descriptor if self._traffic is not None else None
 
-    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
+    def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         if self._pings is None:
             self._pings = Pings(interface)
         self._pings.send(to, number, size)
 
-    def echoes(self) -> list[tuple[IPv6Address, int, float]]:
+    def take_echo_replies(self) -> list[tuple[IPv6Address, int, float]]:
         return self._pings.take_replies() if self._pings is not None else []
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
