@@ -275,7 +275,7 @@ class DnsActor(Actor):
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
         zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh) if not self._avoids_resolved)
-        counts = self._responder.asked + self._forwarded_count, self._responder.dropped
+        counts = self._responder.query_count + self._forwarded_count, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._report_at):
             self._counts, self._report_at = counts, schedule.now + REPORT_INTERVAL
         return [m.DnsServed(endpoints, *self._counts, zones, self._external.lacks_upstream)]
