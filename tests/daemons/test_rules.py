@@ -118,7 +118,7 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
     assert outcome(team.cy, team.address, 80) == "connected"
     assert outcome(team.cy, team.address, 7000) == "refused"
     assert outcome(team.ada, team.address, 7000) == "connected"
-    self_test = f"from smeg.edges.underlay.pings import echoes; assert echoes({team.ada.address(MESH)!r}, 5)"
+    self_test = f"from smeg.edges.underlay.pings import ping_once; assert ping_once({team.ada.address(MESH)!r}, 5)"
     echo = partial(team.cy.host.run, [sys.executable, "-c", self_test], check=False)
     wait_for("the daemon's own test of a tunnel passes the rules", lambda: echo().returncode == 0, 10)
     assert not team.cy.pings(team.ada.address(MESH))

@@ -15,10 +15,10 @@ ROOT = Path(__file__).parents[2]
 USES_SELECT = re.compile(r"\bselect\.select\b|\bfrom select import\b|\bSelectSelector\b")
 PING = f"""
 import sys; sys.path.insert(0, {str(ROOT)!r})
-from smeg.edges.underlay.pings import echoes
+from smeg.edges.underlay.pings import ping_once
 from tests.edges.crowded import crowded
 with crowded():
-    assert echoes("::1", 60.0) is not None
+    assert ping_once("::1", 60.0) is not None
 """
 
 
