@@ -43,7 +43,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.shares import reached as reachable_shares
+from smeg.model.routes.shares import routable_shares
 from smeg.names.external_domains import ExternalDomains
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes
@@ -229,7 +229,7 @@ class Dashboard:
         """The route policy, without the networks that this node does not reach at the moment."""
         reached = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
         advertised = self.policy.behind - self._unrouted if reached else frozenset()
-        shares = reachable_shares(self.policy.shares, self._unrouted)
+        shares = routable_shares(self.policy.shares, self._unrouted)
         return replace(self.policy, probed=False, awaits_host=False, behind=advertised, shares=shares)
 
     def rules(self, text: str, wall: int) -> RulesReport:

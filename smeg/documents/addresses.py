@@ -38,8 +38,7 @@ def overlay_prefix(mesh: str) -> IPv6Network:
 
 
 def overlay_address(mesh: str, wireguard: bytes, collision: int = 0) -> IPv6Address:
-    """The address of a WireGuard public key in a mesh. `collision` counts how often a node with a lower key already had
-    it.
+    """Derive the address of a WireGuard key in a mesh. A node raises `collision` if one with a lower key has the same.
 
     Interface id 0 is not used, because it is the subnet-router anycast address (RFC 4291, 2.6.1). The first hash that
     is not 0 is taken.
@@ -69,9 +68,9 @@ def id_prefix_matcher(text: str) -> Callable[[NodeKey], bool]:
     return lambda key: bool(id_prefix) and node_id(key).startswith(id_prefix)
 
 
-def lowest_key_with_id(beginning: str) -> bytes | None:
+def lowest_key_with_id(id_prefix: str) -> bytes | None:
     """The lowest key whose id begins with a text. None if no id can begin with it."""
     try:
-        return b32decode(f"{beginning.upper():A<{NODE_ID}}====")
+        return b32decode(f"{id_prefix.upper():A<{NODE_ID}}====")
     except ValueError:
         return None

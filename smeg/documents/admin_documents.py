@@ -57,7 +57,8 @@ def seal_admin_change(
     part: int = 0,
     parts: int = 1,
 ) -> Document:
-    """If `appoints` is set, make `about` an admin. Otherwise revoke `about` and all earlier certificates of its key.
+    """If `appoints` is set, make the holder of `about` an admin. Otherwise revoke it and all earlier certificates of
+    its key.
 
     `still_valid` has the hash prefixes of the admin's documents that stay valid. A long list is split into `parts`.
     """
@@ -84,7 +85,7 @@ def seal_confirmation(
     mesh: str, by: Document, seed: Secret, part: int, serial: int, nodes: Iterable[NodeKey]
 ) -> Document:
     """Confirm the membership of these nodes, which all have the same `confirmation_part`. They then stay members even
-    if their invitations are overused."""
+    if their invitations are used more often than allowed."""
     fields = admin_fields(confirmation_key(node_key(seed), part), serial, by, key_prefixes(nodes))
     return seal(Kind.REMOVE, mesh, {"confirms": part, "at": serial, **fields}, seed)
 
@@ -132,7 +133,7 @@ def seal_invite_revocation(
 def seal_expired_tokens(
     mesh: str, by: Document, seed: Secret, serial: int, before: int, in_use: Iterable[bytes], at: int
 ) -> Document:
-    """Sign an `ExpiredTokens`. `in_use` has at most `MAX_LIST_ENTRIES` entries."""
+    """List which of the tokens that expired `before` are still `in_use`, at most `MAX_LIST_ENTRIES`."""
     subject = expired_tokens_key(by.hash, (before - 1) // PERIOD_SECONDS)
     fields = admin_fields(per_admin_key(subject, b"", node_key(seed)), serial, by, in_use)
     return seal(Kind.REMOVE, mesh, {"expired": before, "evicted": encode(subject), "at": at, **fields}, seed)

@@ -81,6 +81,6 @@ def read_annex(document: Document, fields: Fields | None = None) -> Annex:
 
 def oldest(by_label: Map[str, Annex]) -> Annex:
     """The annex that is dropped first if there are too many."""
-    # `min` by `order` would be much slower, and if a node floods its mesh, this runs for every annex.
+    # Equal to `min` by `order`, but much faster. If a node floods its mesh, this runs for every annex.
     lowest = min(annex.counter for annex in by_label.values())
     return max((annex for annex in by_label.values() if annex.counter == lowest), key=lambda annex: annex.hash)

@@ -109,8 +109,7 @@ class InviteCertificate:
     uses: int
     grant: Grant
     term: int = 0
-    """The lifetime of the node certificates issued under this invite, in seconds. 0 in release 0.1, which renews
-    none."""
+    """The lifetime of the node certificates issued under this invite, in seconds. 0 if from release 0.1."""
 
 
 class FormerKey(Struct, frozen=True):
@@ -150,19 +149,18 @@ class NodeCertificate(Struct, frozen=True):
     when an admin renews one."""
     grant: Grant
     proof: bytes = b""
-    """The proof that the node holds its two X25519 keys: see `exchange_proofs`. Empty in certificates of release
-    0.1."""
+    """Proves that the node holds its two X25519 keys (`exchange_proofs.py`). Empty if from release 0.1."""
     renewal: Renewal | None = None
     """Set if an admin has renewed an earlier certificate of the node. Both have the same serial number."""
 
     @property
     def proven(self) -> bool:
-        """Whether the certificate has a valid proof."""
+        """Whether `proof` shows that the node holds its WireGuard and CURVE keys."""
         return proves_keys(self.proof, self.document.mesh, self.key, self.wireguard, self.curve)
 
 
 class Countersignature(Struct, frozen=True):
-    """Admits a node. It is signed by a peer that saw a use of the invite left. A node certificate from an invite counts
+    """Admits a node. A peer signs it if the invite has a use left. A node certificate from an invite counts
     only with a countersignature."""
 
     document: Document
@@ -224,7 +222,7 @@ def new_node(
 
 
 def new_countersignature(certificate: Document, by: bytes, at: int, seed: Secret) -> Document:
-    """`by` is the hash of the countersigner's credential, and `seed` the seed of its identity."""
+    """Admit a node. `by` is the hash of the countersigner's credential, and `seed` its signing key."""
     fields = {"certificate": encode(certificate.hash), "by": encode(by), "at": at}
     return seal(Kind.COUNTERSIGNATURE, certificate.mesh, fields, seed)
 
@@ -239,8 +237,7 @@ def _read_proof(fields: Fields) -> bytes:
 
 
 def _read_renewal(fields: Fields) -> Renewal | None:
-    """The data of a renewal. None if it is malformed: release 0.1 accepts such a certificate, and members must
-    agree."""
+    """None if absent or malformed: release 0.1 accepts such a certificate, and members must agree."""
     try:
         at = fields.integer("renewed", 0, MAX_TIME)
         former = _read_former(fields)

@@ -19,8 +19,8 @@ def gossip_endpoints(code_endpoint: Endpoint | None, published: tuple[Endpoint, 
     the endpoints at that host come first."""
     if code_endpoint is None:
         return published
-    shift = code_endpoint.port - WIREGUARD_PORT
-    ports = [each.port for each in published] + [each.port + shift for each in published]
+    port_offset = code_endpoint.port - WIREGUARD_PORT
+    ports = [each.port for each in published] + [each.port + port_offset for each in published]
     same_host = (Endpoint(code_endpoint.host, port) for port in ports if 0 < port < 65536)
     return tuple(dict.fromkeys((*same_host, *published)))
 

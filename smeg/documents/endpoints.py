@@ -10,12 +10,10 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from smeg.errors import RemoteError
 
 MAX_ENDPOINTS = 8
-_NAME = re.compile(
+_HOST_NAME = re.compile(
     r"(?=.{1,253}\Z)[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*\.?\Z"
 )
-_FORM = re.compile(r"(?:\[(?P<v6>[0-9A-Fa-f:.]+)\]|(?P<host>[^:\[\]]+)):(?P<port>[0-9]{1,5})\Z")
-
-
+_ENDPOINT = re.compile(r"(?:\[(?P<v6>[0-9A-Fa-f:.]+)\]|(?P<host>[^:\[\]]+)):(?P<port>[0-9]{1,5})\Z")
 _PRIVATE_IPV4 = ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "127.0.0.0/8")
 _PRIVATE_IPV6 = ("fc00::/7", "fe80::/10", "::1/128")
 _PRIVATE = [ip_network(network) for network in (*_PRIVATE_IPV4, *_PRIVATE_IPV6)]
@@ -35,7 +33,7 @@ class Endpoint:
 
 def parse_endpoint(text: str) -> Endpoint:
     """Parse an endpoint. A literal address gets its canonical form. Raises `RemoteError`."""
-    parts = _FORM.match(text)
+    parts = _ENDPOINT.match(text)
     port = int(parts["port"]) if parts is not None else 0
     if parts is None or not 0 < port < 65536:
         raise RemoteError("bad-endpoint", f"{text!r} is not an endpoint", "write host:port, or [address]:port for IPv6")
@@ -43,7 +41,7 @@ def parse_endpoint(text: str) -> Endpoint:
     address = _address(host)
     if address is None:
         # A name of only digits and dots is refused, because resolvers would take it for an address.
-        if parts["v6"] or not _NAME.match(host) or re.fullmatch(r"[0-9.]+", host):
+        if parts["v6"] or not _HOST_NAME.match(host) or re.fullmatch(r"[0-9.]+", host):
             raise RemoteError("bad-endpoint", f"{text!r} is neither an address nor a host name")
         return Endpoint(host.lower(), port)
     if bool(parts["v6"]) != (address.version == 6):

@@ -22,9 +22,9 @@ from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, ver
 
 PROOF_BYTES = 2 * SIGNATURE_BYTES
 _P = 2**255 - 19
-_SIGN = 0x80
+_SIGN_BIT = 0x80
 """The bit of a point's last byte that says whether x is odd."""
-_MESSAGE = b"smegmesh/1/possession\0"
+_SIGNATURE_DOMAIN = b"smegmesh/1/possession\0"
 
 
 def prove_keys(mesh: str, node: NodeKey, wireguard: Secret, curve: Secret) -> bytes:
@@ -36,19 +36,19 @@ def prove_keys(mesh: str, node: NodeKey, wireguard: Secret, curve: Secret) -> by
 def proves_keys(proof: bytes, mesh: str, node: NodeKey, wireguard: bytes, curve: bytes) -> bool:
     """Whether the proof shows that the node with this identity holds both keys. Never raises."""
     message, first, second = _message(mesh, node), proof[:SIGNATURE_BYTES], proof[SIGNATURE_BYTES:]
-    return verify(_point(wireguard), first, message) and verify(_point(curve), second, message)
+    return verify(_edwards_point(wireguard), first, message) and verify(_edwards_point(curve), second, message)
 
 
 def _message(mesh: str, node: NodeKey) -> bytes:
-    return _MESSAGE + mesh.encode() + b"\0" + node
+    return _SIGNATURE_DOMAIN + mesh.encode() + b"\0" + node
 
 
 def _sign(secret: Secret, message: bytes) -> bytes:
-    scalar = _scalar(secret)
+    scalar = _clamped_scalar(secret)
     point = crypto_scalarmult_ed25519_base_noclamp(scalar)
-    if point[-1] & _SIGN:
+    if point[-1] & _SIGN_BIT:
         scalar = crypto_core_ed25519_scalar_negate(scalar)
-        point = point[:-1] + bytes([point[-1] & ~_SIGN])
+        point = point[:-1] + bytes([point[-1] & ~_SIGN_BIT])
     # As in Ed25519, the nonce is computed from the secret key and the message. So no two messages ever share one.
     nonce = blake2b(message, key=scalar, digest_size=64, person=b"smeg-nonce").digest()
     nonce = crypto_core_ed25519_scalar_reduce(nonce)
@@ -57,7 +57,7 @@ def _sign(secret: Secret, message: bytes) -> bytes:
     return commitment + crypto_core_ed25519_scalar_add(nonce, crypto_core_ed25519_scalar_mul(challenge, scalar))
 
 
-def _scalar(secret: Secret) -> bytes:
+def _clamped_scalar(secret: Secret) -> bytes:
     """The number by which X25519 multiplies (RFC 7748, section 5), modulo the order of the group."""
     octets = bytearray(secret.reveal())
     octets[0] &= 248
@@ -65,7 +65,7 @@ def _scalar(secret: Secret) -> bytes:
     return crypto_core_ed25519_scalar_reduce(bytes(octets) + bytes(KEY_BYTES))
 
 
-def _point(key: bytes) -> bytes:
+def _edwards_point(key: bytes) -> bytes:
     """The Ed25519 key for an X25519 key: y = (u - 1) / (u + 1)."""
     u = int.from_bytes(key, "little") & ((1 << 255) - 1)
     # For u = -1 there is no such point. The result is then 0, which is no key that anybody holds.

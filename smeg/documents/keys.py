@@ -111,7 +111,7 @@ def x25519_public(secret: Secret) -> bytes:
 def shared_secret(secret: Secret, other: bytes) -> bytes:
     """The Diffie-Hellman value of a secret and the X25519 key `other`. Raises `RemoteError`.
 
-    A valid certificate may have a key of small order. Earlier releases accept it, so all members have to."""
+    `other` may have a small order even in a valid certificate, because earlier releases accept such keys."""
     if len(other) != KEY_BYTES:
         raise RemoteError("bad-key", f"an X25519 key has {KEY_BYTES} bytes, not {len(other)}")
     try:
@@ -121,8 +121,7 @@ def shared_secret(secret: Secret, other: bytes) -> bytes:
 
 
 def possession_proof(secret: Secret, other: bytes, message: bytes) -> bytes:
-    """Compute a proof that this node holds `secret`, bound to `message`. Only the holder of the X25519 key `other` can
-    check it.
+    """Prove to the holder of the X25519 key `other` that this node holds `secret`. The proof is bound to `message`.
 
     It is a keyed BLAKE2b hash of 32 bytes. The key is the Diffie-Hellman value, so only the two sides can compute it.
     Raises `RemoteError`.

@@ -20,10 +20,10 @@ _INVISIBLE = re.compile("\x1b\\[[0-9;?]*[A-Za-z~]|[\xad\u200b-\u200f\u2060\ufeff
 """Escape sequences that terminals put around pasted text, and characters without a width."""
 _DASHES = str.maketrans(dict.fromkeys("\u2010\u2011\u2012\u2212", "-") | dict.fromkeys("\u2013\u2014", "--"))
 """Dashes that word processors write in place of one or two hyphens."""
-_BETWEEN = re.compile(r"(?:\\[nrt]|[\s\"'`<>()\[\]{},;|\\]|=(?=\s|$))+")
+_DELIMITERS = re.compile(r"(?:\\[nrt]|[\s\"'`<>()\[\]{},;|\\]|=(?=\s|$))+")
 """Whitespace, and characters around a token or its lines: quotes, brackets, a mail's `>`, the `=` of a soft break."""
 _COMMENT = re.compile(r"(?<!\S)#.*")
-_ANY_HEAD = re.compile(r"smeg[0-9]+\.")
+_ANY_VERSION_PREFIX = re.compile(r"smeg[0-9]+\.")
 
 
 def normalise_pasted(text: str) -> str:
@@ -36,11 +36,11 @@ def extract_token(text: str) -> str:
     Several different tokens are joined by `SEPARATOR`, so that the caller can reject the text."""
     text = normalise_pasted(text)
     # `#` is also root's shell prompt, so comments are stripped only if a token remains.
-    if _ANY_HEAD.search(uncommented := without_comments(text)):
+    if _ANY_VERSION_PREFIX.search(uncommented := without_comments(text)):
         text = uncommented
-    words = _BETWEEN.split(text)
-    if not _ANY_HEAD.search("".join(words)):
-        words = _BETWEEN.split(_decoded_token("".join(words)) or text)
+    words = _DELIMITERS.split(text)
+    if not _ANY_VERSION_PREFIX.search("".join(words)):
+        words = _DELIMITERS.split(_decoded_token("".join(words)) or text)
     joined = "".join(words)
     word_ends = set(accumulate(map(len, words)))
     complete_tokens: dict[str, None] = {}
@@ -50,21 +50,21 @@ def extract_token(text: str) -> str:
         # A token has to end where a word ends. Otherwise the surplus letters may be damage.
         if length is not None and start + length in word_ends:
             complete_tokens[joined[start : start + length]] = None
-    head = _ANY_HEAD.search(joined)
-    return SEPARATOR.join(complete_tokens) or (joined[head.start() :] if head is not None else joined)
+    prefix = _ANY_VERSION_PREFIX.search(joined)
+    return SEPARATOR.join(complete_tokens) or (joined[prefix.start() :] if prefix is not None else joined)
 
 
 def without_comments(text: str) -> str:
     return _COMMENT.sub("", text)
 
 
-def _decoded_token(coded: str) -> str:
+def _decoded_token(encoded: str) -> str:
     """Decode a token that was base64-encoded again, as in a Kubernetes secret. Empty if the text is no such token."""
     try:
-        decoded = urlsafe_b64decode(coded + "==").decode()
+        decoded = urlsafe_b64decode(encoded + "==").decode()
     except ValueError:
         return ""
-    return decoded if _ANY_HEAD.match(decoded) else ""
+    return decoded if _ANY_VERSION_PREFIX.match(decoded) else ""
 
 
 def token_length(token: str) -> int | None:

@@ -14,15 +14,15 @@ from smeg.documents.keys import from_base64
 
 DAY = 24 * 3600
 MAX_ONLINE_ENTRIES = 4
-"""Online members in a report."""
+"""The most online members in a report."""
 MAX_REPORT_ENTRIES = 12
-"""All members in a report, including offline ones."""
+"""The most members in a report, including offline ones."""
 KEY_PREFIX_BYTES = 8
 MAX_DAY = 2**16 - 1
 """A day in the year 2149. Only a wrong clock shows a later one."""
-_DAYS = struct.Struct(">HH")
-_NAMED = struct.Struct(f">{KEY_PREFIX_BYTES}sH")
-MAX_PACKED = _DAYS.size + MAX_REPORT_ENTRIES * _NAMED.size
+_HEADER = struct.Struct(">HH")
+_ENTRY = struct.Struct(f">{KEY_PREFIX_BYTES}sH")
+MAX_PACKED = _HEADER.size + MAX_REPORT_ENTRIES * _ENTRY.size
 
 
 class PresenceReport(Struct, frozen=True):
@@ -35,16 +35,16 @@ class PresenceReport(Struct, frozen=True):
     `MAX_ONLINE_ENTRIES` of them are up. If the mesh has fewer, the node lists itself last. May be empty."""
 
     def packed(self) -> bytes:
-        seen = (_NAMED.pack(prefix, min(day, MAX_DAY)) for prefix, day in self.seen.items())
-        return _DAYS.pack(min(self.day, MAX_DAY), min(self.since, MAX_DAY)) + b"".join(seen)
+        seen = (_ENTRY.pack(prefix, min(day, MAX_DAY)) for prefix, day in self.seen.items())
+        return _HEADER.pack(min(self.day, MAX_DAY), min(self.since, MAX_DAY)) + b"".join(seen)
 
 
 def read_presence_report(packed: bytes) -> PresenceReport | None:
     """Unpack a report. None if it is empty or malformed."""
-    if not _DAYS.size <= len(packed) <= MAX_PACKED or (len(packed) - _DAYS.size) % _NAMED.size:
+    if not _HEADER.size <= len(packed) <= MAX_PACKED or (len(packed) - _HEADER.size) % _ENTRY.size:
         return None
-    day, since = _DAYS.unpack_from(packed)
-    return PresenceReport(day, since, dict(_NAMED.iter_unpack(packed[_DAYS.size :])))
+    day, since = _HEADER.unpack_from(packed)
+    return PresenceReport(day, since, dict(_ENTRY.iter_unpack(packed[_HEADER.size :])))
 
 
 def presence_report_in(value: object) -> bytes:

@@ -64,12 +64,12 @@ class Service:
             raise ValueError(f"{self.name} has {len(self.text)} attributes; the limit is {MAX_TEXTS}")
         for text in self.text:
             if len(text.encode()) > MAX_TEXT or not text.isprintable() or not _ATTRIBUTE.fullmatch(text):
-                words = f"printable `key=value` of at most {MAX_TEXT} bytes, the key in ASCII"
-                raise ValueError(f"text {text[:40]!r} of {self.name} is not {words}")
+                expected = f"printable `key=value` of at most {MAX_TEXT} bytes, the key in ASCII"
+                raise ValueError(f"text {text[:40]!r} of {self.name} is not {expected}")
 
     @property
     def name_and_protocol(self) -> tuple[str, str]:
-        """The name and protocol. A node has at most one service for each pair."""
+        """A node has at most one service for each such pair."""
         return self.name, self.protocol
 
     def fields(self) -> dict[str, Any]:
@@ -87,7 +87,7 @@ class Service:
 
 
 class NodeProfile(Struct, frozen=True):
-    """Raises `ValueError` if a value is out of bounds."""
+    """What a user publishes about a node. Raises `ValueError` if a value is out of bounds."""
 
     alias: str = ""
     """A DNS label."""
@@ -112,13 +112,13 @@ class NodeProfile(Struct, frozen=True):
             raise ValueError(f"alias, description and services have more than {MAX_PROFILE} bytes in all")
 
     def with_service(self, service: Service) -> NodeProfile:
-        """Add a service. It replaces the one with the same name and protocol."""
+        """Return a copy with this service. It replaces the one with the same name and protocol."""
         others = (other for other in self.services if other.name_and_protocol != service.name_and_protocol)
         return replace(self, services=tuple(sorted((*others, service), key=lambda each: each.name_and_protocol)))
 
     def fields(self) -> dict[str, Any]:
         """The fields for a record. Empty fields are left out."""
-        printable = _printable_everywhere(self.description)
+        printable = _printable_in_all_releases(self.description)
         texts = {
             "alias": self.alias,
             "description": printable,
@@ -135,7 +135,7 @@ class NodeProfile(Struct, frozen=True):
         return {"alias": self.alias, "description": self.description, "services": services}
 
 
-def _printable_everywhere(description: str) -> str:
+def _printable_in_all_releases(description: str) -> str:
     """The part of a description that all releases consider printable. A release refuses a whole record for one
     character that its version of Unicode does not know."""
     if description.isascii():
@@ -167,7 +167,7 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     services = fields.get("services", [])
     if not isinstance(services, list) or len(services) > MAX_SERVICES:
         raise ValueError(f"the services are not a list of at most {MAX_SERVICES}")
-    if isinstance(full_text, str) and _printable_everywhere(full_text) == description:
+    if isinstance(full_text, str) and _printable_in_all_releases(full_text) == description:
         description = full_text
     return NodeProfile(alias, description, tuple(read_service(service) for service in services))
 

@@ -47,7 +47,7 @@ PREFIX_BYTES = 8
 EPHEMERAL_LEASE_SECONDS = DAY
 """The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.ends`."""
 NO_SPONSOR = NodeKey(b"")
-_PROGRAM_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
+_RELEASE_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
 
 
 class Record(Struct, frozen=True):
@@ -60,7 +60,7 @@ class Record(Struct, frozen=True):
     """Hash of the document that admits the node: a countersignature, or a node certificate that an admin has issued."""
     name: str
     collision: int
-    """How often a node with a lower key already had this node's overlay address."""
+    """How often the node has rehashed its overlay address, because a node with a lower key had the same."""
     gossip: tuple[Endpoint, ...]
     wireguard: tuple[Endpoint, ...]
     keepalive: int
@@ -74,7 +74,7 @@ class Record(Struct, frozen=True):
     protocol: int = 1
     """The version of gossip that the node understands: see `smeg/gossip_versions.py`."""
     client: str = ""
-    """Why the node acts as a client although its certificate allows a peer; otherwise empty."""
+    """The reason code if the node acts as a client although its certificate allows a peer; otherwise empty."""
     earlier_holders: tuple[NodeKey, ...] = ()
     """Members that had this node's name before it. They keep the name in the DNS."""
     presence_report: bytes = b""
@@ -138,7 +138,7 @@ class CertifiedNode:
     admitted_at: int = 0
     """The time of the countersignature, or else the serial number. In seconds since 1970."""
     sponsor: NodeKey = NO_SPONSOR
-    """The nearest countersigner in its chain that is not ephemeral, as far as the certificates tell."""
+    """The nearest countersigner in its chain that is not ephemeral. Token uses are counted per sponsor."""
 
     @property
     def role(self) -> Role:
@@ -221,7 +221,7 @@ class Route(Struct, frozen=True):
     prefix: IPv6Network
     via: NodeKey
     overlay: bool = False
-    """Whether the prefix is that of a mesh, or a part of it. No host has such a prefix on a link of its own."""
+    """Whether the prefix lies within that of a mesh, so that it cannot clash with a host's own networks."""
 
 
 class OwnRecord(Struct, frozen=True):
@@ -275,7 +275,7 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
     fields.update(own.profile.fields())
     if own.ends:
         fields["ends"] = own.ends
-    # These are left out if they do not fit, the last one first. A record that is filled to its limit has to stay valid.
+    # Optional fields are dropped, the last one first, until the record fits into its size limit.
     optional = {
         name: encode(each) for name, each in (("tally", own.tally), ("attendance", own.presence_report)) if each
     }
@@ -301,54 +301,53 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         credential=fields.digest("credential"),
         name=fields.text("name", 63),
         collision=fields.integer("collision", 0, MAX_COLLISION, default=0),
-        gossip=_endpoints(fields, "gossip"),
-        wireguard=_endpoints(fields, "wireguard"),
+        gossip=_read_endpoints(fields, "gossip"),
+        wireguard=_read_endpoints(fields, "wireguard"),
         keepalive=fields.integer("keepalive", 0, 65535, default=0),
         via=fields.node_keys("via", MAX_VIA),
         floor=fields.integer("floor", 0, MAX_COUNTER, default=0),
-        profile=_profile(fields),
+        profile=_read_profile(fields),
         protocol=protocol,
         client=fields.text("client", MAX_CLIENT_REASON, default=""),
         earlier_holders=fields.node_keys("namesakes", MAX_EARLIER_HOLDERS),
         presence_report=presence_report_in(fields.unchecked("attendance")),
         relays=fields.integer("relays", 0, 1, default=1) == 1,
-        ends=_end(fields.unchecked("ends")),
-        tally=_tally(fields.unchecked("tally")),
-        version=_version(fields.unchecked("version")),
+        ends=_read_lease_end(fields.unchecked("ends")),
+        tally=_read_tally(fields.unchecked("tally")),
+        version=_read_version(fields.unchecked("version")),
         diallable=protocol < Since.UNDIALLABLE_PEERS or fields.unchecked("diallable") != 0,
     )
 
 
-def _end(value: object) -> int:
-    """0 if it is malformed: older releases accept such a record, and members must agree."""
+def _read_lease_end(value: object) -> int:
+    """0 if the field is malformed: older releases accept such a record, and members must agree."""
     return value if type(value) is int and 0 <= value <= MAX_TIME else 0
 
 
-def _tally(value: object) -> bytes:
-    """Empty if it is malformed, as in `_end`."""
+def _read_tally(value: object) -> bytes:
+    """Empty if it is malformed, as in `_read_lease_end`."""
     try:
         return from_base64(value) if isinstance(value, str) else b""
     except ValueError:
         return b""
 
 
-def _version(value: object) -> str:
-    """Empty if it is malformed, as in `_end`."""
-    return sys.intern(value) if isinstance(value, str) and _PROGRAM_VERSION.fullmatch(value) else ""
+def _read_version(value: object) -> str:
+    """Empty if it is malformed, as in `_read_lease_end`."""
+    return sys.intern(value) if isinstance(value, str) and _RELEASE_VERSION.fullmatch(value) else ""
 
 
-def _profile(fields: Fields) -> NodeProfile:
+def _read_profile(fields: Fields) -> NodeProfile:
     try:
         return read_profile(fields.body)
     except ValueError as error:
         raise RemoteError("malformed", f"the record cannot be read: {error}") from error
 
 
-def _endpoints(fields: Fields, name: str) -> tuple[Endpoint, ...]:
-    """Endpoints with literal addresses or DNS names. An address that nobody can dial is refused, because this node
-    would then connect to itself."""
-    found = tuple(parse_endpoint(text) for text in fields.texts(name, MAX_ENDPOINTS, 260))
-    for endpoint in found:
+def _read_endpoints(fields: Fields, name: str) -> tuple[Endpoint, ...]:
+    """Parse a list of endpoints. Unspecified and multicast addresses are refused: this node would dial itself."""
+    endpoints = tuple(parse_endpoint(text) for text in fields.texts(name, MAX_ENDPOINTS, 260))
+    for endpoint in endpoints:
         if not is_dialable(endpoint.host):
             raise RemoteError("malformed", f"the record has the endpoint {endpoint}, which nobody can connect to")
-    return found
+    return endpoints

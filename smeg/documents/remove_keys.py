@@ -1,7 +1,8 @@
 """Derives the keys under which the replicated map of evictions stores the other admin documents (`removes.py`).
 
-That map is keyed by node, so each derived key is the Ed25519 key of a node that does not exist. Anybody can compute its
-secret key, but a node that uses one counts as evicted. A *subject* is such a key that stands in for the evicted node.
+Release 0.1 replicates only that map, which is keyed by node. So each derived key is the Ed25519 key of a node that does
+not exist. Anybody can compute its secret key, but a node that uses one counts as evicted. A document's *subject* is
+the derived key that it names in place of an evicted node.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ HISTORY_LISTS = 16
 
 
 def per_admin_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
-    """A key per subject and admin `by`, so that no other admin can replace the document. `invite` is the hash of the
-    invitation that the document revokes, or empty."""
+    """The storage key for a subject and the admin `by`, so that no other admin can replace the document. `invite` is
+    the hash of the invitation that the document revokes, or empty."""
     return _derive_key("smeg-evict", subject + by + invite)
 
 
@@ -58,9 +59,9 @@ def history_list_keys(by: bytes) -> frozenset[NodeKey]:
 
 
 def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
-    """The key of an admin change. There is one for each pair of admins, so none can replace those of another."""
+    """The key under which `by` appoints or removes `admin`. No admin can replace the changes of another."""
     return _derive_key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
 
 
-def _derive_key(purpose: str, about: bytes) -> NodeKey:
-    return node_key(Secret(blake2b(about, digest_size=32, person=purpose.encode()).digest()))
+def _derive_key(purpose: str, inputs: bytes) -> NodeKey:
+    return node_key(Secret(blake2b(inputs, digest_size=32, person=purpose.encode()).digest()))

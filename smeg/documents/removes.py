@@ -57,6 +57,8 @@ class Action(StrEnum):
 
 
 class Remove(Struct, frozen=True, kw_only=True):
+    """A leave or an admin document."""
+
     document: Document
     node: NodeKey
     """The key under which replicas store it."""
@@ -84,7 +86,7 @@ class Leave(Remove, frozen=True, kw_only=True):
         return self.serial, self.counter, lower_hash_wins(self.hash)
 
     def covers(self, serial: int, counter: int) -> bool:
-        """Whether this ends a record with this counter, under the certificate with this serial number."""
+        """Whether this leave supersedes a record with this counter, under the certificate with this serial number."""
         return serial < self.serial or (serial == self.serial and counter <= self.counter)
 
 
@@ -92,7 +94,7 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
     by: bytes
     """Hash of the certificate of the admin that signed it."""
     subject: NodeKey
-    """The evicted node. In other documents than evictions, a key that no node should have."""
+    """The evicted node. In all other documents, a derived key that no node has."""
     token: TokenSummary | None = None
     """For a token's tags and its `InviteRevocation`: the token with which the document is garbage-collected."""
 
@@ -150,7 +152,7 @@ class PermanentEviction(NodeEviction, frozen=True, kw_only=True):
 
 
 class InviteRevocation(Revocation, frozen=True, kw_only=True):
-    """An admin has cancelled an invitation, or it has expired."""
+    """An admin has cancelled an invitation, or closed it after its expiry."""
 
 
 class ExpiredTokens(AdminDocument, frozen=True, kw_only=True):
@@ -259,7 +261,7 @@ def seal_evict(
 def admin_fields(
     key: NodeKey, serial: int, admin: Document, listed: Iterable[bytes] = (), reason: str = ""
 ) -> dict[str, object]:
-    """The fields that all documents of admins have. `listed` is the list of each type, with entries of 8 bytes."""
+    """The JSON fields of all admin documents. `listed` has entries of 8 bytes, whose meaning depends on the type."""
     return {
         "node": encode(key),
         "serial": serial,
@@ -278,7 +280,8 @@ def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:
 
 
 def read_remove(document: Document, fields: Fields | None = None) -> Leave | AdminDocument:
-    """Parse a remove. `fields` are those of the document, if they were parsed already. Raises `RemoteError`.
+    """Parse a leave or an admin document. `fields` are those of the document, if they were parsed already. Raises
+    `RemoteError`.
 
     A `HistoryList` is returned as a `NodeEviction`, until `recognise_history_list` is given its signer.
     """
@@ -333,7 +336,7 @@ def _admin_attributes(document: AdminDocument) -> dict[str, Any]:
 
 def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     """Convert a document that was parsed as an eviction to its actual type, by the fields that later releases added."""
-    base = _admin_attributes(eviction)
+    common = _admin_attributes(eviction)
     listed = eviction.staying
     admin = fields.blob("admin", MAX_DOCUMENT)
     appoints = fields.flag("appoints")
@@ -342,22 +345,22 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     confirms = fields.integer("confirms", 0, MAX_PARTS, default=0)
     if admin:
         # Removed admins can sign admin changes, too. So these evict nobody, whatever their other fields say.
-        base["subject"] = eviction.node
-        return AdminChange(**base, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
+        common["subject"] = eviction.node
+        return AdminChange(**common, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
     if confirms:
-        return Confirmation(**base, members=listed, part=confirms)
+        return Confirmation(**common, members=listed, part=confirms)
     if not isinstance(eviction, PermanentEviction):
         return eviction
-    base["token"] = read_token_summary(fields.unchecked("token"))
+    common["token"] = read_token_summary(fields.unchecked("token"))
     if eviction.invite:
-        is_end = eviction.subject == cancellation_key(eviction.invite)
+        is_revocation = eviction.subject == cancellation_key(eviction.invite)
         return (
-            InviteRevocation(**base, invite=eviction.invite, staying=listed, closed=eviction.closed)
-            if is_end
+            InviteRevocation(**common, invite=eviction.invite, staying=listed, closed=eviction.closed)
+            if is_revocation
             else eviction
         )
     if "forgets" in fields and eviction.subject == forgotten_records_key(listed):
-        return ForgottenRecords(**base, records=listed)
+        return ForgottenRecords(**common, records=listed)
     try:
         setting = fields.text("setting", MAX_SETTING, default="")
         value = fields.blob("value", MAX_DOCUMENT)
@@ -370,4 +373,4 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     if not setting or eviction.subject != setting_key(setting, eviction.serial, part):
         return eviction
     causal_context = read_causal_context(fields.unchecked("lineage"), eviction.serial)
-    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts, causal_context=causal_context)
+    return SettingPart(**common, setting=setting, value=value, part=part, parts=parts, causal_context=causal_context)

@@ -22,7 +22,6 @@ from smeg.documents.version_vectors import CausalContext, causal_context_as_json
 PART_BYTES = 5400
 """Bytes of a value that fit into one document."""
 MAX_VALUE_BYTES = PART_BYTES * MAX_PARTS
-"""Bytes of a value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +42,7 @@ class Setting:
     key: bytes = b""
     """The key of its first document in the replica."""
     original_at: int = 0
-    """Like `at`, but for a re-signed copy the time of its original."""
+    """Like `at`, unless a daemon has only re-signed an earlier change. Then it is the time of that change."""
 
 
 def seal_setting(
@@ -70,14 +69,14 @@ def seal_setting(
     return documents
 
 
-def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
-    """The versions of each setting that are complete, the highest number first."""
-    signed: defaultdict[tuple[str, int, bytes, int, int], list[SettingPart]] = defaultdict(list)
+def complete_versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
+    """Reassemble the versions of each setting whose parts have all arrived, the highest number first."""
+    grouped: defaultdict[tuple[str, int, bytes, int, int], list[SettingPart]] = defaultdict(list)
     for part in documents:
         if isinstance(part, SettingPart):
-            signed[part.setting, part.serial, part.by, part.at, part.parts].append(part)
+            grouped[part.setting, part.serial, part.by, part.at, part.parts].append(part)
     by_name: defaultdict[str, list[Setting]] = defaultdict(list)
-    for (name, version, by, at, count), parts in signed.items():
+    for (name, version, by, at, count), parts in grouped.items():
         if len(parts) == count:
             parts.sort(key=lambda part: part.part)
             value = b"".join(part.value for part in parts)
@@ -93,4 +92,4 @@ def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
 
 def highest_versions(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
     """The highest version of each setting, which is the one that release 1.2 uses."""
-    return {name: settings[0] for name, settings in versions(documents).items()}
+    return {name: settings[0] for name, settings in complete_versions(documents).items()}

@@ -34,7 +34,7 @@ from smeg.untrusted_json import parse_json
 MAX_DOCUMENT = 8192
 """In bytes, signature included."""
 MAX_REMOVE = 49152
-"""The larger limit for `Kind.REMOVE`, because an eviction lists the nodes that stay."""
+"""The size limit for `Kind.REMOVE` (leaves and admin documents), because an eviction lists the nodes that stay."""
 HASH_BYTES = 32
 MAX_PREFIXES = 64
 
@@ -87,7 +87,7 @@ def document_hash(raw: bytes) -> bytes:
 
 
 def lower_hash_wins(digest: bytes) -> bytes:
-    """The last part of a document's `order`. It is greater for a lower hash, so all nodes break a tie alike."""
+    """A sort key that is greater for a lower hash. With it, all nodes break a tie between documents alike."""
     return bytes(255 - octet for octet in digest)
 
 
@@ -198,7 +198,7 @@ class Fields:
         return key
 
     def node_keys(self, name: str, max_items: int) -> tuple[NodeKey, ...]:
-        """Different keys, in the order of the document. Empty when the field is absent."""
+        """Distinct keys, in the order of the document. Empty when the field is absent."""
         texts = self.texts(name, max_items, 2 * KEY_BYTES)
         try:
             values = tuple(NodeKey(from_base64(text)) for text in texts)
@@ -230,5 +230,5 @@ class Fields:
 
 
 def encode(data: bytes) -> str:
-    """Bytes in the form that they have in JSON fields."""
+    """Encode bytes for a JSON field."""
     return base64(data)

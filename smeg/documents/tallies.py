@@ -1,7 +1,7 @@
 """Packs and merges tallies: signed counts of how often ephemeral invitations were used before some time.
 
 Uses are normally counted from *credentials*, the certificates that admitted the nodes. The credentials of ephemeral
-members can thus be garbage-collected only once a tally has counted them (`smeg/membership/garbage_collection.py`).
+members can be garbage-collected only once a tally has counted them (`smeg/membership/garbage_collection.py`).
 
 A tally is like a grow-only counter per invitation, with one count per *sponsor*: the permanent peer that admitted a
 node, directly or through ephemeral peers. So the number of counts stays small when ephemeral nodes admit each other,
@@ -26,7 +26,7 @@ SPONSOR_GROUPS = 32
 INVITE_PREFIX_BYTES = 6
 LAST_DAY = 0xFFFF
 _MAX_USES = 0xFFFFFFFF
-_HEAD = struct.Struct(">Q")
+_HEADER = struct.Struct(">Q")
 _ENTRY = struct.Struct(f">{INVITE_PREFIX_BYTES + 1}sIH")
 
 
@@ -38,26 +38,26 @@ class Count(NamedTuple):
 
 class Tally(NamedTuple):
     before: int
-    """In seconds since 1970."""
+    """The uses before this time are counted. In seconds since 1970."""
     counts: Mapping[bytes, Count]
     """By `count_key`."""
 
     def pack(self) -> bytes:
         entries = (_ENTRY.pack(key, min(uses, _MAX_USES), day) for key, (uses, day) in sorted(self.counts.items()))
-        return _HEAD.pack(self.before) + b"".join(entries)
+        return _HEADER.pack(self.before) + b"".join(entries)
 
 
 def read_tally(packed: bytes) -> Tally | None:
     """None if it is empty or malformed. Older releases accept a record with any tally, and members must agree."""
-    entries, rest = divmod(len(packed) - _HEAD.size, _ENTRY.size)
+    entries, rest = divmod(len(packed) - _HEADER.size, _ENTRY.size)
     if rest or not 0 <= entries <= MAX_COUNTS:
         return None
-    counts = {key: Count(uses, day) for key, uses, day in _ENTRY.iter_unpack(packed[_HEAD.size :])}
-    return Tally(_HEAD.unpack_from(packed)[0], counts)
+    counts = {key: Count(uses, day) for key, uses, day in _ENTRY.iter_unpack(packed[_HEADER.size :])}
+    return Tally(_HEADER.unpack_from(packed)[0], counts)
 
 
 def last_day(deadline: int) -> int:
-    """`deadline` is that of an invitation, in seconds since 1970."""
+    """Convert an invitation's deadline, in seconds since 1970, to `Count.last_day`."""
     return min(deadline // DAY, LAST_DAY)
 
 
@@ -70,7 +70,8 @@ def count_key(certified: CertifiedNode) -> bytes:
 def uses_by_count_key(
     credentials: Iterable[CertifiedNode], tallies: Collection[Tally], before: float = float("inf")
 ) -> dict[bytes, int]:
-    """The number of nodes admitted before a time. Each tally, plus the later credentials, is a lower bound."""
+    """Count the nodes admitted before a time: the maximum, over all tallies, of its count plus the later
+    credentials."""
     first_admissions: dict[tuple[bytes | None, NodeKey], CertifiedNode] = {}
     for certified in sorted(credentials, key=lambda each: (each.admitted_at, each.credential)):
         if certified.joined_with is not None:
@@ -78,16 +79,16 @@ def uses_by_count_key(
     times: defaultdict[bytes, list[int]] = defaultdict(list)
     for certified in first_admissions.values():
         times[count_key(certified)].append(certified.admitted_at)
-    uses = {key: len(of_account) for key, of_account in times.items()}
+    uses = {key: len(admission_times) for key, admission_times in times.items()}
     for tally in tallies:
         for key, count in tally.counts.items():
             uses[key] = max(uses.get(key, 0), count.uses + sum(at >= tally.before for at in times.get(key, ())))
-    earlier = {key: count - sum(at >= before for at in times.get(key, ())) for key, count in uses.items()}
-    return {key: count for key, count in earlier.items() if count}
+    uses_before = {key: count - sum(at >= before for at in times.get(key, ())) for key, count in uses.items()}
+    return {key: count for key, count in uses_before.items() if count}
 
 
 def uses_by_invite(credentials: Iterable[CertifiedNode], tallies: Collection[Tally]) -> Counter[bytes]:
-    """By the first `INVITE_PREFIX_BYTES` of each invitation's hash."""
+    """Count the uses of each invitation, by the first `INVITE_PREFIX_BYTES` of its hash."""
     uses: Counter[bytes] = Counter()
     for key, count in uses_by_count_key(credentials, tallies).items():
         uses[key[:INVITE_PREFIX_BYTES]] += count

@@ -96,8 +96,8 @@ def write_token(
             "seed": base64(seed.reveal()),
         }
     )
-    head = len(content).to_bytes(2, "big") + _checksum(content)
-    return Secret((TOKEN_PREFIX + base64(head + content)).encode())
+    header = len(content).to_bytes(2, "big") + _checksum(content)
+    return Secret((TOKEN_PREFIX + base64(header + content)).encode())
 
 
 def _checksum(content: bytes) -> bytes:
@@ -107,13 +107,12 @@ def _checksum(content: bytes) -> bytes:
 def read_token(text: str, given_at: str = "") -> Token:
     """Read the token in `text`, whatever a mail, a terminal or an editor put around it. Raises `LocalError`.
 
-    `given_at` is the endpoint of the machine that gave out the token for a short code. This machine is the first
-    contact.
+    If the token was fetched with a short invitation code, `given_at` is the endpoint that served it: the first contact.
     """
-    content = _content(extract_token(text))
+    content = _decode_content(extract_token(text))
     try:
         fields = parse_json(content)
-        contacts = tuple(_contact(entry) for entry in fields["dial"][:MAX_CONTACTS])
+        contacts = tuple(_read_contact(entry) for entry in fields["dial"][:MAX_CONTACTS])
         via = tuple(map(parse_endpoint, fields.get("via", [])[:MAX_BOOTSTRAP_ENDPOINTS]))
         admin = read_certificate(read(from_base64(fields["admin"])))
         invite = read_certificate(read(from_base64(fields["invite"])))
@@ -132,18 +131,18 @@ def read_token(text: str, given_at: str = "") -> Token:
     except (RemoteError, ValueError, TypeError, KeyError, AttributeError) as error:
         raise LocalError("token-damaged", f"this token cannot be read: {error}", "ask for a new one") from error
     if given_at and contacts:
-        contacts = (replace(contacts[0], found=_endpoint(given_at)), *contacts[1:])
+        contacts = (replace(contacts[0], found=_parse_code_endpoint(given_at)), *contacts[1:])
     return Token(name, admin, invite, seed, contacts, via)
 
 
-def _endpoint(text: str) -> Endpoint:
+def _parse_code_endpoint(text: str) -> Endpoint:
     try:
         return parse_endpoint(text)
     except RemoteError as error:
         raise LocalError("bad-argument", error.problem.message, error.problem.hint) from error
 
 
-def _contact(entry: object) -> Contact:
+def _read_contact(entry: object) -> Contact:
     match entry:
         case {"curve": str(curve), "endpoints": list(endpoints)} if len(endpoints) <= MAX_ENDPOINTS:
             key = from_base64(curve)
@@ -154,7 +153,7 @@ def _contact(entry: object) -> Contact:
     raise ValueError("a contact is malformed")
 
 
-def _content(text: str) -> bytes:
+def _decode_content(text: str) -> bytes:
     """The JSON in a token, as bytes. Raises `LocalError`, with a code for each kind of damage."""
     if not text:
         raise LocalError("token-empty", "no token was given", "paste the whole line that `smeg-cli invite` printed")
@@ -173,8 +172,8 @@ def _content(text: str) -> bytes:
             "token-damaged", f"this is too long to be a token ({len(text)} characters)", "copy only that one line"
         )
     encoded = text[len(TOKEN_PREFIX) :]
-    if foreign := re.search(r"[^A-Za-z0-9_-]", encoded):
-        message = f"this token contains {foreign[0]!r}, which cannot be in a token"
+    if invalid := re.search(r"[^A-Za-z0-9_-]", encoded):
+        message = f"this token contains {invalid[0]!r}, which cannot be in a token"
         raise LocalError("token-damaged", message, "copy it again, exactly")
     # The token is first decoded leniently, because it may have been cut anywhere, even inside a base64 group.
     decoded = _decode_leniently(encoded)

@@ -23,9 +23,9 @@ class Verifier:
     """Caches at most `bound` documents of `bound_bytes` in all, and the results for at most `bound` signatures."""
 
     def __init__(self, bound: int = 512, bound_bytes: int = 2**20) -> None:
-        self._bound = bound
-        self._bound_bytes = bound_bytes
-        self._bytes = 0
+        self._max_entries = bound
+        self._max_bytes = bound_bytes
+        self._cached_bytes = 0
         self._parsed: OrderedDict[bytes, Statement] = OrderedDict()
         self._signatures: OrderedDict[tuple[bytes, bytes], bool] = OrderedDict()
         self.verified = 0
@@ -37,11 +37,11 @@ class Verifier:
         statement = self._parsed.get(digest)
         if statement is None:
             statement = self._parsed[digest] = _parse_statement(*parse(raw))
-            self._bytes += _size_of(statement)
+            self._cached_bytes += _size_of(statement)
             # Bound the bytes too, because these documents are unverified and may come from anybody.
-            while self._bytes > self._bound_bytes or len(self._parsed) > self._bound:
+            while self._cached_bytes > self._max_bytes or len(self._parsed) > self._max_entries:
                 _, oldest = self._parsed.popitem(last=False)
-                self._bytes -= _size_of(oldest)
+                self._cached_bytes -= _size_of(oldest)
         return statement
 
     def signed(self, statement: Statement, key: bytes) -> bool:
@@ -51,7 +51,7 @@ class Verifier:
         if is_valid is None:
             self.verified += 1
             is_valid = self._signatures[document.hash, key] = document.signed_by(key)
-            if len(self._signatures) > self._bound:
+            if len(self._signatures) > self._max_entries:
                 self._signatures.popitem(last=False)
         return is_valid
 

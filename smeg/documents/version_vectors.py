@@ -1,7 +1,8 @@
 """Serialises the causal context of a setting's version (`lineage` in the JSON): its version vector and its origin.
 
-A version is either a *change* made by an admin, or a *copy*, which a daemon re-signs under a higher number for release
-1.2. Release 1.2 neither writes nor reads the context. `smeg.model.settings.merged_state` uses it to pick the winner.
+A version is either a *change* made by an admin, or a *copy* of the winning change. Release 1.2 ignores the context and
+takes the highest version number, so a daemon signs a copy whenever the winner does not have that number.
+`smeg.model.settings.merged_state` uses the context to pick the winner.
 """
 
 from __future__ import annotations
@@ -48,13 +49,12 @@ class SettingChange(Struct, frozen=True):
 class CausalContext(Struct, frozen=True):
     seen: VersionVector = field(default_factory=dict)
     is_copy: bool = False
-    """Whether the version only repeats the current winner, for release 1.2."""
     original: SettingChange | None = None
     """The change that a copy repeats. None if the copy has an empty value, or the merged tags of several changes."""
     disputed: int = 0
     """The highest version number that was signed concurrently with another admin's change."""
     in_future: Mapping[ChangeId, bool] = field(default_factory=dict)
-    """For changes whose times an admin has checked: whether they were dated in the future."""
+    """For each change whose timestamp an admin has checked (`checked` in the JSON): whether it lay in the future."""
 
 
 def has_seen(seen: VersionVector, change: ChangeId) -> bool:
@@ -64,7 +64,7 @@ def has_seen(seen: VersionVector, change: ChangeId) -> bool:
 def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
     checked = sorted(causal_context.in_future.items(), key=lambda item: item[0][1], reverse=True)[:MAX_LISTED]
     content: dict[str, Any] = {
-        "seen": _seen_as_json(causal_context.seen),
+        "seen": _vector_as_json(causal_context.seen),
         "copy": causal_context.is_copy,
         "disputed": causal_context.disputed,
         "checked": [{"by": encode(by), "version": number, "future": future} for (by, number), future in checked],
@@ -74,14 +74,14 @@ def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
             "by": encode(original.by),
             "version": original.number,
             "at": original.at,
-            "seen": _seen_as_json(original.seen),
+            "seen": _vector_as_json(original.seen),
             "hash": encode(original.hash),
             "old": original.is_legacy,
         } | ({"admin": encode(original.admin)} if original.admin else {})
     return content
 
 
-def _seen_as_json(seen: VersionVector) -> list[dict[str, Any]]:
+def _vector_as_json(seen: VersionVector) -> list[dict[str, Any]]:
     newest = sorted(seen.items(), key=lambda item: (item[1], item[0]), reverse=True)[:MAX_LISTED]
     return [{"by": encode(by), "version": number} for by, number in newest]
 
@@ -95,33 +95,33 @@ def read_causal_context(content: object, version: int) -> CausalContext | None:
         fields = _fields(content)
         is_copy = fields.flag("copy")
         return CausalContext(
-            _read_seen(fields, version),
+            _read_vector(fields, version),
             is_copy,
             _read_original(_fields(fields.unchecked("original")), version) if "original" in fields else None,
             fields.integer("disputed", 0, version - 1, default=0),
-            {_read_id(each, MAX_SERIAL): each.flag("future") for each in _listed(fields, "checked")},
+            {_read_id(each, MAX_SERIAL): each.flag("future") for each in _object_list(fields, "checked")},
         )
     except RemoteError:
         return None
 
 
-def _read_original(fields: Fields, below: int) -> SettingChange:
-    by, number = _read_id(fields, below)
-    at, seen = fields.integer("at", 0, MAX_TIME), _read_seen(fields, number)
+def _read_original(fields: Fields, number_limit: int) -> SettingChange:
+    by, number = _read_id(fields, number_limit)
+    at, seen = fields.integer("at", 0, MAX_TIME), _read_vector(fields, number)
     return SettingChange(
         by, number, at, seen, fields.octets("hash", PREFIX_BYTES), fields.flag("old"), fields.optional_digest("admin")
     )
 
 
-def _read_seen(fields: Fields, below: int) -> VersionVector:
-    return dict(_read_id(each, below) for each in _listed(fields, "seen"))
+def _read_vector(fields: Fields, number_limit: int) -> VersionVector:
+    return dict(_read_id(each, number_limit) for each in _object_list(fields, "seen"))
 
 
-def _read_id(fields: Fields, below: int) -> ChangeId:
-    return fields.digest("by"), fields.integer("version", 0, below - 1)
+def _read_id(fields: Fields, number_limit: int) -> ChangeId:
+    return fields.digest("by"), fields.integer("version", 0, number_limit - 1)
 
 
-def _listed(fields: Fields, name: str) -> list[Fields]:
+def _object_list(fields: Fields, name: str) -> list[Fields]:
     items = fields.unchecked(name) if name in fields else []
     if not isinstance(items, list) or len(items) > MAX_LISTED:
         raise RemoteError("malformed", f"{name!r} in a lineage is no short list")
@@ -129,6 +129,7 @@ def _listed(fields: Fields, name: str) -> list[Fields]:
 
 
 def _fields(content: object) -> Fields:
+    """Wrap a nested JSON object. The kind, that of all admin documents, only appears in error messages."""
     if not isinstance(content, dict):
         raise RemoteError("malformed", "a part of a lineage is no object")
     return Fields(Kind.REMOVE, content)

@@ -1,7 +1,7 @@
 """Maps the CURVE keys of gossip connections to members, and members to the endpoints at which they can be dialled.
 
 A connection authenticates one CURVE (ZeroMQ transport) key and serves all meshes, so membership is checked per mesh. A
-non-member (a *stranger* in message types) may only ask to join, or respond after this node has dialled it. The sender
+non-member may only ask to join, or respond after this node has dialled it. The sender
 of a message is determined by the connection's key alone.
 """
 
@@ -199,11 +199,11 @@ class AddressBook:
             raise RemoteError("malformed", "the gossip message names no mesh")
         if channel is None:
             raise RemoteError("malformed", f"the gossip message uses the unknown channel {channel_id!r}")
-        if sender is None and not self._may_stranger_send(curve, mesh, channel):
+        if sender is None and not self._may_non_member_send(curve, mesh, channel):
             raise RemoteError("not-a-member", "the gossip message is from a node that is not in that mesh")
         return m.Received(mesh, channel, sender, curve, payload)
 
-    def _may_stranger_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
+    def _may_non_member_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
         if channel in RESPONSE_CHANNELS:
             is_trusted = (mesh, curve) not in self._untrusted
             return (mesh, curve) in self._dialled and (is_trusted or channel is Channel.WELCOME)

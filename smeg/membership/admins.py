@@ -26,34 +26,34 @@ class AdminRemoval(Struct, frozen=True):
     """The removal of an admin, reassembled from its `AdminChange` documents. `change` is the first of them."""
 
     change: AdminChange
-    about: bytes
+    removed: bytes
     """The key of the removed admin."""
     by: AdminCertificate
     still_valid: frozenset[bytes]
     """The first 8 bytes of the hashes of the admin's documents that stay valid."""
 
     def covers(self, certificate: AdminCertificate) -> bool:
-        return certificate.key == self.about and certificate.serial <= self.change.serial
+        return certificate.key == self.removed and certificate.serial <= self.change.serial
 
-    def voids(self, certificate: AdminCertificate, signed: bytes) -> bool:
-        """Whether a document that was signed under this certificate is void. `signed` is its hash."""
-        return self.covers(certificate) and signed[:PREFIX_BYTES] not in self.still_valid
+    def voids(self, certificate: AdminCertificate, document: bytes) -> bool:
+        """Whether a document that was signed under this certificate is void. `document` is its hash."""
+        return self.covers(certificate) and document[:PREFIX_BYTES] not in self.still_valid
 
 
 class Admins:
     def __init__(self, replica: Replica, chain: CertificateStore) -> None:
         self._replica = replica
         self._chain = chain
-        self._resolved_from: Map[NodeKey, AdminChange] | None = None
+        self._cached_for: Map[NodeKey, AdminChange] | None = None
         """The admin changes from which `_removals` was computed."""
         self._removals: list[AdminRemoval] = []
 
-    def is_in_force(self, admin: bytes, signed: bytes) -> bool:
-        """Whether the document `signed` under the admin certificate `admin` is valid. Both are hashes."""
+    def is_in_force(self, admin: bytes, document: bytes) -> bool:
+        """Whether the document `document` under the admin certificate `admin` is valid. Both are hashes."""
         certificate = self._chain.issuer(admin)
         if not isinstance(certificate, AdminCertificate):
             return True
-        return not any(removal.voids(certificate, signed) for removal in self._valid_removals())
+        return not any(removal.voids(certificate, document) for removal in self._valid_removals())
 
     def current(self) -> tuple[AdminCertificate, ...]:
         """The certificates of all current admins except the root key, the most senior first.
@@ -71,9 +71,9 @@ class Admins:
         return tuple(sorted(admins, key=_seniority))
 
     def _valid_removals(self) -> list[AdminRemoval]:
-        if self._resolved_from is not self._replica.admin_changes:
-            self._resolved_from = self._replica.admin_changes
-            self._removals = _resolve(self._complete_removals(self._resolved_from.values()))
+        if self._cached_for is not self._replica.admin_changes:
+            self._cached_for = self._replica.admin_changes
+            self._removals = _resolve(self._complete_removals(self._cached_for.values()))
         return self._removals
 
     def _complete_removals(self, changes: Iterable[AdminChange]) -> list[AdminRemoval]:
@@ -84,12 +84,12 @@ class Admins:
                 grouped[document_hash(change.admin), change.by, change.serial, change.parts].append(change)
         removals: list[AdminRemoval] = []
         for (admin, signer, _, count), parts in grouped.items():
-            about = self._chain.issuer(admin)
+            removed = self._chain.issuer(admin)
             by = self._chain.issuer(signer)
-            if len(parts) == count and isinstance(about, AdminCertificate) and isinstance(by, AdminCertificate):
+            if len(parts) == count and isinstance(removed, AdminCertificate) and isinstance(by, AdminCertificate):
                 first = min(parts, key=lambda change: change.part)
                 still_valid = frozenset[bytes]().union(*(part.still_valid for part in parts))
-                removals.append(AdminRemoval(first, about.key, by, still_valid))
+                removals.append(AdminRemoval(first, removed.key, by, still_valid))
         return sorted(removals, key=lambda removal: (_seniority(removal.by), removal.change.hash))
 
 
@@ -105,7 +105,7 @@ def _seniority(admin: AdminCertificate) -> tuple[bool, int, int, bytes]:
 
 
 def _resolve(removals: list[AdminRemoval]) -> list[AdminRemoval]:
-    """The valid removals. `removals` is sorted by the seniority of their signers."""
+    """Select the valid removals, breaking cycles by seniority. `removals` is sorted by the seniority of the signers."""
     valid: list[AdminRemoval] = []
     while removals:
         unchallenged = [removal for removal in removals if not any(_contests(other, removal) for other in removals)]

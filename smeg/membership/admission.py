@@ -3,7 +3,7 @@
 `countersign` runs the checks in order, and each refusal has its own error code. The joining node
 (`smeg/local/joining.py`) then publishes its first node record, which makes it a member.
 
-Any peer that sees a use of the token left may admit a node, so there is no single point of failure. A peer counts its
+Any peer may admit a node while the token has a use left, so there is no single point of failure. A peer counts its
 own countersignatures immediately, so it never spends one use twice.
 """
 
@@ -47,7 +47,7 @@ class MembershipEnded(RemoteError):
 
 
 class Admission:
-    """`identity` is this node's seed, `curve` its CURVE secret key, and `wall` returns seconds since 1970."""
+    """`identity` is this node's signing key, `curve` its CURVE secret key, and `wall` returns seconds since 1970."""
 
     def __init__(self, store: DocumentStore, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
         self._chain = store.chain
@@ -66,7 +66,7 @@ class Admission:
         """Older tokens are refused, because this node has lost their cancellations. In seconds since 1970."""
 
     def answer(self, kind: PayloadKind, request: list[bytes], curve: bytes) -> Iterator[bytes]:
-        """The payloads for a joining node with this CURVE key. Raises `RemoteError`."""
+        """Respond to a request of the joining node with this CURVE key. Raises `RemoteError`."""
         if kind is PayloadKind.CREDENTIAL_REQUEST:
             return self.show_credential(request, curve)
         return self.welcome(self.admit(request, curve))
@@ -189,12 +189,12 @@ class Admission:
             raise RemoteError(
                 "token-revoked", "the admin who created this token is no longer an admin", "ask another admin"
             )
-        if self._other_users(certificate.key, invite) >= invite.uses:
+        if self._count_other_users(certificate.key, invite) >= invite.uses:
             raise RemoteError(
                 "token-used", f"this token has no uses left ({invite.uses} of {invite.uses})", _GET_NEW_TOKEN
             )
 
-    def _other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
+    def _count_other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
         """How many other nodes have used an invitation. Garbage-collected uses survive only as counts (tallies), which
         may include `node` itself, so they are ignored for a known user."""
         invitation = invite.document.hash

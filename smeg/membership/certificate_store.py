@@ -39,7 +39,7 @@ class CertificateStore:
         """The node that each credential admits."""
         self._countersignatures: Map[bytes, bytes] = Map()
         """By node certificate: its countersignature. If it has several, the one with the lowest hash."""
-        self._new: dict[bytes, bytes] = {}
+        self._unsaved: dict[bytes, bytes] = {}
         """The raw documents that were stored since the last `pop_new`."""
 
     def copy_from(self, other: Self) -> None:
@@ -47,7 +47,7 @@ class CertificateStore:
         self.issuers = other.issuers
         self.credentials = other.credentials
         self._countersignatures = other._countersignatures
-        self._new = dict(other._new)
+        self._unsaved = dict(other._unsaved)
 
     # Finding certificates and nodes.
 
@@ -100,7 +100,7 @@ class CertificateStore:
 
     def pop_new(self) -> list[bytes]:
         """The documents that were stored since the last call."""
-        new, self._new = self._new, {}
+        new, self._unsaved = self._unsaved, {}
         return list(new.values())
 
     def credential_with_issuers(self, credential: bytes) -> list[bytes]:
@@ -154,14 +154,14 @@ class CertificateStore:
 
     def _store_issuer(self, certificate: AdminCertificate | InviteCertificate) -> None:
         self.issuers = self.issuers.set(certificate.document.hash, certificate)
-        self._new[certificate.document.hash] = certificate.document.raw
+        self._unsaved[certificate.document.hash] = certificate.document.raw
 
     def _store_node(self, certified: CertifiedNode) -> None:
         self.credentials = self.credentials.set(certified.credential, certified)
         if certified.certificate not in self._countersignatures:
-            self._new[certified.certificate] = certified.raw_certificates[0]
+            self._unsaved[certified.certificate] = certified.raw_certificates[0]
         if certified.parent is not None:
-            self._new[certified.credential] = certified.raw_certificates[1]
+            self._unsaved[certified.credential] = certified.raw_certificates[1]
             lowest = min(certified.credential, self._countersignatures.get(certified.certificate, certified.credential))
             self._countersignatures = self._countersignatures.set(certified.certificate, lowest)
 
@@ -185,7 +185,7 @@ class CertificateStore:
         ]
         for certified in dropped:
             for digest in self._drop_node(certified):
-                self._new.pop(digest, None)
+                self._unsaved.pop(digest, None)
         return dropped
 
     def _drop_node(self, certified: CertifiedNode) -> list[bytes]:
@@ -193,9 +193,9 @@ class CertificateStore:
         self.credentials = self.credentials.delete(certified.credential)
         if certified.parent is None:
             return [certified.credential]
-        others = [digest for digest, other in self.credentials.items() if other.certificate == certified.certificate]
-        if others:
-            self._countersignatures = self._countersignatures.set(certified.certificate, min(others))
+        remaining = [digest for digest, other in self.credentials.items() if other.certificate == certified.certificate]
+        if remaining:
+            self._countersignatures = self._countersignatures.set(certified.certificate, min(remaining))
             return [certified.credential]
         self._countersignatures = self._countersignatures.delete(certified.certificate)
         return [certified.credential, certified.certificate]
@@ -207,16 +207,16 @@ class CertificateStore:
         certificates = {certified.certificate for certified in dropped if certified.parent is not None}
         for certificate in certificates:
             self._countersignatures = self._countersignatures.delete(certificate)
-        others = sorted(
+        remaining = sorted(
             (key, each.certificate) for key, each in self.credentials.items() if each.certificate in certificates
         )
         self._countersignatures = self._countersignatures.update(
-            {certificate: key for key, certificate in others[::-1]}
+            {certificate: key for key, certificate in remaining[::-1]}
         )
         hashes = [certified.credential for certified in dropped]
         hashes += sorted(certificate for certificate in certificates if certificate not in self._countersignatures)
         for digest in hashes:
-            self._new.pop(digest, None)
+            self._unsaved.pop(digest, None)
         return hashes
 
     def drop_expired_invites(self, wall: int, revoked: Collection[bytes]) -> list[bytes]:
@@ -235,7 +235,7 @@ class CertificateStore:
         ]
         for digest in dropped:
             self.issuers = self.issuers.delete(digest)
-            self._new.pop(digest, None)
+            self._unsaved.pop(digest, None)
         return dropped
 
 

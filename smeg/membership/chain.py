@@ -197,11 +197,11 @@ class Chain(CertificateStore):
         certified = _certified_by_peer(certificate, countersignature, invite, by)
         count = self._credentials_per_invite.get(invite.document.hash, 0)
         if count >= _max_credentials(invite) and not self.is_confirmed(certified.node):
-            count = self._make_room(certified, invite)
+            count = self._displace_one(certified, invite)
         self._store_node(certified)
         self._credentials_per_invite = self._credentials_per_invite.set(invite.document.hash, count + 1)
 
-    def _make_room(self, new: CertifiedNode, invite: InviteCertificate) -> int:
+    def _displace_one(self, new: CertifiedNode, invite: InviteCertificate) -> int:
         """If an invitation has too many credentials, drop the last one by `_drop_order`. Returns how many are left.
 
         Raises `InviteFlooded` if the new credential would be the last one.
@@ -210,10 +210,10 @@ class Chain(CertificateStore):
         unconfirmed = [each for each in stored if not self.is_confirmed(each.node)]
         if len(unconfirmed) < _max_credentials(invite):
             return len(stored)
-        last = max(unconfirmed, key=_drop_order)
-        if _drop_order(last) < _drop_order(new):
+        displaced = max(unconfirmed, key=_drop_order)
+        if _drop_order(displaced) < _drop_order(new):
             raise InviteFlooded(invite.document.hash)
-        dropped = self._drop_with_descendants(last.credential)
+        dropped = self._drop_with_descendants(displaced.credential)
         self._displaced += dropped
         return len(stored) - len([each for each in dropped if each.invite == new.invite])
 

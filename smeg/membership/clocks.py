@@ -24,14 +24,14 @@ MAX_SAMPLES = 16
 SAMPLE_LIFETIME_SECONDS = 3600.0
 IGNORED_ERROR = 3
 """Offsets of up to this many seconds are attributed to rounding and link latency."""
-WAITING_MESSAGES_SECONDS = 10.0
+QUEUE_DRAIN_SECONDS = 10.0
 """After a suspend, the messages that were queued in the sockets are read within this time."""
-_BYTES = 8
+_TIMESTAMP_BYTES = 8
 
 
 def time_payload(wall: int) -> bytes:
     """The payload with the time on this host, in seconds since 1970."""
-    return pack(PayloadKind.CLOCK, [wall.to_bytes(_BYTES, "big")])
+    return pack(PayloadKind.CLOCK, [wall.to_bytes(_TIMESTAMP_BYTES, "big")])
 
 
 class _Sample(Struct, frozen=True):
@@ -45,9 +45,9 @@ class ClockError(Struct, frozen=True):
     of clocks has two medians."""
 
     estimate: int = 0
-    """Against the median that is nearer to this host's clock."""
+    """The offset from the median that is nearer to this host's clock."""
     upper_bound: int = 0
-    """Against the slower median."""
+    """The offset from the median that shows the earlier time."""
     is_checked: bool = False
     """Whether the estimate is reliable: both medians agree, or no more samples can be expected."""
 
@@ -73,11 +73,11 @@ class Clocks:
 
     def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> None:
         """Add a sample from a member's `CLOCK` payload, and update `problem`. Raises `RemoteError`."""
-        (encoded,) = expect(items, _BYTES)
+        (encoded,) = expect(items, _TIMESTAMP_BYTES)
         theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
             raise RemoteError("malformed", "the time is out of range")
-        if now < self._woke_at + WAITING_MESSAGES_SECONDS:
+        if now < self._woke_at + QUEUE_DRAIN_SECONDS:
             return
         if abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
             # This host's clock was set, so earlier comparisons with it are void.
@@ -89,13 +89,13 @@ class Clocks:
         self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME_SECONDS}
         self._update_problem()
 
-    def error(self, wall: int, now: float, others: int) -> ClockError:
-        """`others` is the number of other members."""
+    def error(self, wall: int, now: float, other_members: int) -> ClockError:
+        """Estimate the offset from the current samples. Zero and unchecked if there are none."""
         if not self._samples or abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
             return ClockError()
         offsets = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
         low, high = median_low(offsets), median_high(offsets)
-        is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(others, MAX_SAMPLES)
+        is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(other_members, MAX_SAMPLES)
         return ClockError(max(low, min(high, 0)), high, is_checked)
 
     def _update_problem(self) -> None:
@@ -107,9 +107,9 @@ class Clocks:
         if abs(ahead) <= TOLERATED_SKEW:
             self.problem = None
         elif self.problem is None or self._has_several_samples != had_several_samples:
-            self.problem = self._problem(ahead)
+            self.problem = self._skew_problem(ahead)
 
-    def _problem(self, ahead: int) -> Problem:
+    def _skew_problem(self, ahead: int) -> Problem:
         if not self._has_several_samples:
             message = f"this host's clock is {skew_text(ahead)}, compared with that of another member"
             return CLOCK_DIFFERS.problem(message, "undecided")

@@ -58,7 +58,7 @@ from smeg.wire import PayloadKind, expect, pack, unpack
 
 LOAD_BATCH = 512
 """Documents from disk that are parsed together. Parsing temporarily takes several times their final memory."""
-FLOOD_ANSWER_INTERVAL = 5.0
+FLOOD_RESPONSE_INTERVAL = 5.0
 """Seconds between two responses to one member about an invitation that was used far too often."""
 
 
@@ -92,7 +92,7 @@ class Membership(Scheduled):
         self._peer_limits = ResponseLimits(self._count_refusal)
         self._client_limits = ResponseLimits(self._count_refusal)
         self._introduction_limits = ResponseLimits(self._count_refusal)
-        self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_REQUESTERS)
+        self._flood_responses = TokenBuckets(1 / FLOOD_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
         self._has_others = has_others
         self._transfer = StateTransfer(own, store)
         self._peer_rumours = Rumours(store)
@@ -105,7 +105,7 @@ class Membership(Scheduled):
         """Members that are thought dead, or whose daemons are down."""
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
-        self._double_counters = ReusedCounterAlarm()
+        self._reused_counters = ReusedCounterAlarm()
         self._gc_driver = GcDriver(own, store, self._clocks, wall, random)
         self._snapshots = SnapshotPublisher(own, store, self._transfer, self._recovery, self._clocks, wall)
 
@@ -136,7 +136,7 @@ class Membership(Scheduled):
                 return self._open_repair(member, now)
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential
-                self._recovery.save_again()
+                self._recovery.request_save()
             case m.LivenessChanged():
                 self._offline, self._snapshots.hidden = message.offline, message.hidden
                 self._rounds.changed_at = now
@@ -145,7 +145,7 @@ class Membership(Scheduled):
             case m.SleptOrMoved(has_slept=True):
                 self._clocks.host_woke(now)
             case m.DocumentsLost():
-                self._recovery.save_again()
+                self._recovery.request_save()
                 return [m.DocumentsLearned(self._mesh, tuple(self.store.documents()))]
             case m.HistoryAsked():
                 return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.store)))]
@@ -156,34 +156,34 @@ class Membership(Scheduled):
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        self._transfer.act(schedule)
+        self._transfer.check_timeouts(schedule)
         out = self._send_rumours(schedule)
         is_round_due = schedule.is_due(self._rounds.due_at)  # This timer also serves to poll the wall clock.
         if (dropped := self._gc_driver.follow_horizon(schedule.now, is_round_due)) is not None:
-            out += self._react(dropped, None, schedule.now)
+            out += self._apply_side_effects(dropped, None, schedule.now)
         if (dropped := self._gc_driver.follow_retired_tokens()) is not None:
-            out += self._react(dropped, None, schedule.now)
+            out += self._apply_side_effects(dropped, None, schedule.now)
         if is_round_due:
             out += self._poll_wall_clock()
             if not self._transfer.initial_sync.is_awaited:
                 out += self._gc_driver.poll(self._offline, schedule.now)
             members = self._snapshots.members
             out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._snapshots.hidden)
-        self._double_counters.act(self.store.replica.records, schedule)
+        self._reused_counters.expire(self.store.replica.records, schedule)
         if certificates := self.store.chain.pop_new():
-            # These come from requests to join. `_react` has all other documents saved.
+            # These come from join requests. All other documents are saved by `_apply_side_effects`.
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
         self._snapshots.is_collected = self._gc_driver.is_collected
-        # If heartbeats carried a digest that the clients have yet to reach, all clients would begin repairs. But a
-        # command that waits until all members have this node's documents must not see the old digest.
+        # While a batch for the clients is queued, announce the old digest, or all clients would begin repairs. The
+        # exception is a batch with this node's documents: a command may be waiting until all members have them.
         self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
         if self._bursts.try_announce(schedule):
             out += self._snapshots.announce(schedule)
         return out
 
     def problems(self) -> list[Problem]:
-        return list(filter(None, (self._double_counters.problem, self._clocks.problem, self._recovery.problem)))
+        return list(filter(None, (self._reused_counters.problem, self._clocks.problem, self._recovery.problem)))
 
     def _poll_wall_clock(self) -> list[Message]:
         self.store.roster.expire(self._wall())
@@ -206,7 +206,7 @@ class Membership(Scheduled):
             documents = self.store.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
             changes.obsolete += self.store.chain.drop_expired_invites(self._wall(), revoked)
-        return self._react(changes, None, now) + self._spread(changes, None, now, is_own=True)
+        return self._apply_side_effects(changes, None, now) + self._gossip(changes, None, now, is_own=True)
 
     def _receive(self, message: m.Received, now: float) -> list[Message]:
         """Raises `RemoteError`."""
@@ -239,8 +239,8 @@ class Membership(Scheduled):
     def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
         """The sender need not be a member: documents are signed, and a joining node does not know the members yet."""
         changes = self.store.accept_documents(items, self._wall(), now)
-        out = self._react(changes, sender, now) + self._spread(changes, sender, now)
-        if changes.flooded and sender is not None and self._flood_answers.take(sender, now):
+        out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
+        if changes.flooded and sender is not None and self._flood_responses.take(sender, now):
             # Repairs skip admission certificates that no node record refers to. If such certificates have exhausted the
             # invitation's quota here, the sender needs them to keep the same set.
             credentials = partial(self.store.repair.credentials_of, min(changes.flooded))
@@ -261,7 +261,7 @@ class Membership(Scheduled):
         )
         early = state.pop_early(sender, part) if part is not None else []
         changes = self.store.accept_documents([*items, *early], self._wall(), now)
-        out += self._react(changes, message.sender, now)
+        out += self._apply_side_effects(changes, message.sender, now)
         if part is not None:
             state.add_part(sender, part, changes.waiting, now)
         elif state.add_unnumbered(sender, len(message.payload), bool(changes.annexes), now):
@@ -274,11 +274,11 @@ class Membership(Scheduled):
         is_no_longer_alone = len(self._snapshots.members) < 2 <= len(self._snapshots.certain_members())
         return self._snapshots.announce(Schedule(now)) if is_no_longer_alone else []
 
-    def _react(self, changes: StoreChanges, sender: NodeKey | None, now: float) -> list[Message]:
+    def _apply_side_effects(self, changes: StoreChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
         out: list[Message] = []
         for alarm in changes.alarms:
-            self._double_counters.add(alarm, now)
+            self._reused_counters.add(alarm, now)
         if changes.incomplete and sender is not None:
             out += self._send(sender, [self.store.repair.request_nodes(sorted(changes.incomplete))])
         accepted = [statement for of_node in changes.changed.values() for statement in of_node]
@@ -290,7 +290,7 @@ class Membership(Scheduled):
             out.append(m.DocumentsLearned(self._mesh, documents, tuple(changes.obsolete)))
         return out
 
-    def _spread(self, changes: StoreChanges, sender: NodeKey | None, now: float, is_own: bool = False) -> list[Message]:
+    def _gossip(self, changes: StoreChanges, sender: NodeKey | None, now: float, is_own: bool = False) -> list[Message]:
         """Gossip new documents to the neighbours: immediately, unless the last batch was sent a moment ago."""
         if not changes.changed and not changes.annexes:
             return []
@@ -334,12 +334,12 @@ class Membership(Scheduled):
     def _answer_repair(self, member: NodeKey, kind: PayloadKind, items: list[bytes], now: float) -> list[Message]:
         """Raises `RemoteError`."""
         limits = self._limits_for(member)
-        self._recovery.compare(kind, items)
+        self._recovery.clear_damage_if_matched(kind, items)
         if kind is PayloadKind.ROOT_DIGEST:
             (digest,) = expect(items, DIGEST_BYTES)
             if digest == self.store.replica.digest.of():
                 if not self._transfer.initial_sync.is_awaited:
-                    self._transfer.completed()
+                    self._transfer.mark_complete()
                 return []
             awaits_batch = limits is self._client_limits and digest == self._client_rumours.lagging_digest
             if awaits_batch or not limits.try_begin_repair(member, now):
@@ -373,10 +373,10 @@ class Membership(Scheduled):
         if changes.changed:
             # A newcomer expects that the member which has admitted it knows it at once.
             self._bursts.expedite()
-        out = self._react(changes, sender, now) + self._spread(changes, sender, now)
+        out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
         records = current_records(self.store, documents)
         answer = proof_of_removal(self.store, records, curve, self._wall())
-        if changes.is_collected:
+        if changes.has_collected_record:
             answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(self.store)], now)
         member, replica = introduced_member(self.store, records, curve), self.store.replica
         if member is not None and digest == EMPTY:

@@ -22,29 +22,29 @@ Devices = Mapping[IPv6Address, tuple[NodeKey, Device]]
 
 
 def device_candidates(devices: Devices, members: Members) -> Iterator[Candidate[IPv6Address]]:
-    """Each device is called NAME, NAME.PEER, and by its address. The peers of all `devices` must be in `members`."""
-    for address, (serving, client) in devices.items():
-        peer = members[client.primary_peer or serving]
-        of_peer = *names_of(peer), node_id(peer.key), node_id(peer.key)[:SHORT_ID_LENGTH]
-        yield Candidate(address, "", (client.name, str(address), *(f"{client.name}.{name}" for name in of_peer)))
+    """Each device with its names: NAME, NAME.PEER and its address. The peers of all `devices` must be in `members`."""
+    for address, (serving, device) in devices.items():
+        peer = members[device.primary_peer or serving]
+        peer_names = *names_of(peer), node_id(peer.key), node_id(peer.key)[:SHORT_ID_LENGTH]
+        yield Candidate(address, "", (device.name, str(address), *(f"{device.name}.{name}" for name in peer_names)))
 
 
 def describe_device(devices: Devices, members: Members, address: IPv6Address) -> str:
-    serving, client = devices[address]
-    return f"the device {client.name}.{members[client.primary_peer or serving].record.name} {address}"
+    serving, device = devices[address]
+    return f"the device {device.name}.{members[device.primary_peer or serving].record.name} {address}"
 
 
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
     """The address of the device that a text names. As in DNS, None if the text may also name a member. Raises
     `LocalError` (`ambiguous-node`)."""
-    everything: list[Candidate[NodeKey | IPv6Address]] = [*named_members(members), *device_candidates(devices, members)]
-    meanings = NameResolver(everything).meanings(text)
-    found = [each for each in meanings if isinstance(each, IPv6Address)]
-    if not found or found != meanings:
+    candidates: list[Candidate[NodeKey | IPv6Address]] = [*named_members(members), *device_candidates(devices, members)]
+    meanings = NameResolver(candidates).meanings(text)
+    addresses = [each for each in meanings if isinstance(each, IPv6Address)]
+    if not addresses or addresses != meanings:
         return None
-    if len(found) > 1:
-        raise ambiguous(text, [describe_device(devices, members, each) for each in found])
-    return found[0]
+    if len(addresses) > 1:
+        raise ambiguous(text, [describe_device(devices, members, each) for each in addresses])
+    return addresses[0]
 
 
 class DeviceIndex:
@@ -60,9 +60,9 @@ class DeviceIndex:
             return False
         self._devices = devices
         self._by_name = {}
-        for address, (peer, client) in devices.items():
+        for address, (peer, device) in devices.items():
             # A peer never gives one name to two devices.
-            self._by_name.setdefault(client.name, {})[client.primary_peer or peer] = address
+            self._by_name.setdefault(device.name, {})[device.primary_peer or peer] = address
         return True
 
     def __iter__(self) -> Iterator[IPv6Address]:
@@ -79,5 +79,5 @@ class DeviceIndex:
         """The peer of the device with this address, and the name that it gave the device."""
         if address not in self._devices:
             return None
-        peer, client = self._devices[address]
-        return client.primary_peer or peer, client.name
+        peer, device = self._devices[address]
+        return device.primary_peer or peer, device.name

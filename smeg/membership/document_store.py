@@ -137,7 +137,7 @@ class DocumentStore:
             if dropped := self._drop_displaced_nodes(changes):
                 self.roster.update(dropped, wall)
         self.gc.update(changes.changed)
-        if changes.is_collected:
+        if changes.has_collected_record:
             self._drop_unneeded_credentials(changes)
         changes.certificates = self.chain.pop_new()
         changes.obsolete += self.replica.pop_obsolete()
@@ -146,7 +146,7 @@ class DocumentStore:
 
     def collect_garbage(self, own: NodeKey, wall: int) -> StoreChanges:
         """Drop the documents of ephemeral members whose leases ended before the GC horizon, except those of `own`."""
-        changes = StoreChanges(changed={node: [] for node in self.gc.ended() if node != own})
+        changes = StoreChanges(changed={node: [] for node in self.gc.collectable_nodes() if node != own})
         for node in changes.changed:
             self.replica.drop_node(node)
         self.roster.update(changes.changed, wall)
@@ -158,15 +158,15 @@ class DocumentStore:
     def drop_retired_tokens(self, wall: int) -> StoreChanges:
         """Drop the invitations, tags and revocations of expired, unused tokens (`retired_tokens.py`)."""
         documents = self.replica.admin_documents.values()
-        changes = StoreChanges(changed={each.node: [] for each in documents if self._is_dropped(each.token)})
+        changes = StoreChanges(changed={each.node: [] for each in documents if self._is_collected_token(each.token)})
         for key in changes.changed:
             self.replica.drop_admin_document(key)
         self.roster.update(changes.changed, wall)
-        invites = self.chain.drop_unused_invites(lambda invite: self._is_dropped(TokenSummary.of(invite)))
+        invites = self.chain.drop_unused_invites(lambda invite: self._is_collected_token(TokenSummary.of(invite)))
         changes.obsolete += [*invites, *self.replica.pop_obsolete()]
         return changes
 
-    def _is_dropped(self, token: TokenSummary | None) -> bool:
+    def _is_collected_token(self, token: TokenSummary | None) -> bool:
         return token in self.roster.removals.retired and self.roster.members.all_support_retiring
 
     def _drop_unneeded_credentials(self, changes: StoreChanges) -> None:
@@ -265,8 +265,8 @@ class DocumentStore:
         certified = self.chain.verify_credential(record.credential, batch.certificates)
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        if batch.received_at is not None and self.gc.is_collected(record):
-            batch.changes.is_collected = True
+        if batch.received_at is not None and self.gc.is_collectable(record):
+            batch.changes.has_collected_record = True
             raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)
         if limited_at is not None:
@@ -274,10 +274,10 @@ class DocumentStore:
             self._record_rates.take(record.node, limited_at)
         if outcome.is_conflict:
             message = f"{record.name} published two records with counter {record.counter}"
-            self._report_double_counter(record, message, batch.changes)
+            self._report_reused_counter(record, message, batch.changes)
         if not outcome.is_stored:
             return
-        self._note_replacement(previous, record, batch.changes)
+        self._record_change(previous, record, batch.changes)
         if previous is None or previous.credential != record.credential:
             batch.changes.newly_certified.add(record.node)
         if previous is not None and previous.credential != record.credential:
@@ -318,11 +318,11 @@ class DocumentStore:
                 rate.take(annex.node, now, amount)
         if outcome.is_conflict:
             message = f"{record.name} published two annexes {annex.label} with counter {annex.counter}"
-            self._report_double_counter(annex, message, batch.changes)
+            self._report_reused_counter(annex, message, batch.changes)
         if outcome.is_stored:
             batch.changes.annexes.append(annex)
 
-    def _report_double_counter(self, statement: Record | Annex, message: str, changes: StoreChanges) -> None:
+    def _report_reused_counter(self, statement: Record | Annex, message: str, changes: StoreChanges) -> None:
         if self._reported_counters.get(statement.node, 0) < statement.counter:
             self._reported_counters = self._reported_counters.set(statement.node, statement.counter)
             changes.alarms.append(
@@ -346,7 +346,7 @@ class DocumentStore:
                 return
         if not self.replica.add_remove(remove).is_stored:
             return
-        self._note_replacement(previous, remove, batch.changes)
+        self._record_change(previous, remove, batch.changes)
         if isinstance(remove, AdminChange):
             # Documents of a removed admin may be void now. The documents that they had replaced then apply again.
             for key in self.replica.reselect(self._is_in_force):
@@ -368,7 +368,7 @@ class DocumentStore:
             raise RemoteError("malformed", "the removal is stored under the wrong key")
         elif batch.received_at is not None and not self._is_in_force(remove):
             raise RemoteError("admin-removed", "the document is by a node that is no longer an admin")
-        elif batch.received_at is not None and self._is_dropped(remove.token):
+        elif batch.received_at is not None and self._is_collected_token(remove.token):
             raise RemoteError("ended", "the document is about a token that is retired")
         return admin.key
 
@@ -382,7 +382,7 @@ class DocumentStore:
             raise RemoteError("malformed", "the admin change is about nobody, or stored under the wrong key")
         self.chain.verify_admin(about.document.hash, {about.document.hash: about})
 
-    def _note_replacement(self, old: Record | Remove | None, new: Record | Remove, changes: StoreChanges) -> None:
+    def _record_change(self, old: Record | Remove | None, new: Record | Remove, changes: StoreChanges) -> None:
         accepted = changes.changed.setdefault(new.node, [])
         accepted.append(new)
         if old is not None and self.replica.fallbacks.get(new.node) is not old:

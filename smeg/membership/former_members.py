@@ -11,11 +11,11 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 
 MAX_REMEMBERED = 256
-_HIDDEN = "is ephemeral and does not answer, so it is hidden in"
-_REASONS: Mapping[str, str] = {
+_HIDDEN_PHRASE = "is ephemeral and does not answer, so it is hidden in"
+_PHRASES: Mapping[str, str] = {
     "leave": "has left",
     "evict": "was evicted from",
-    "hidden": _HIDDEN,
+    "hidden": _HIDDEN_PHRASE,
     "forgotten": "was forgotten in",
 }
 
@@ -29,11 +29,11 @@ class FormerMembers:
 
     def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
         """Record the departures `gone`, (node, reason) pairs from `MembersChanged`. `before` has the names."""
-        for node, why in gone:
+        for node, reason in gone:
             member = before.get(node)
             if member is not None:
                 self._former.pop(node, None)
-                self._former[node] = member.record.name, _REASONS.get(why, "is no longer in")
+                self._former[node] = member.record.name, _PHRASES.get(reason, "is no longer in")
         while len(self._former) > MAX_REMEMBERED:
             del self._former[next(iter(self._former))]
 
@@ -46,10 +46,10 @@ class FormerMembers:
     def explain(self, text: str, mesh: str) -> LocalError | None:
         """The error for a command that names a former member, or None. `mesh` is the mesh's name."""
         candidates = (Candidate(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
-        found = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
-        if not found:
+        matches = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
+        if not matches:
             return None
-        name, reason = self._former[found[-1]]
+        name, reason = self._former[matches[-1]]
         rejoin_hint = "it can join again with a new token: `smeg-cli invite`"
-        hint = "it is back as soon as it answers" if reason == _HIDDEN else rejoin_hint
+        hint = "it is back as soon as it answers" if reason == _HIDDEN_PHRASE else rejoin_hint
         return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)

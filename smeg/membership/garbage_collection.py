@@ -51,7 +51,7 @@ class GarbageCollector:
         self.trusted: dict[NodeKey, Tally] = {}
         """The tallies that are trusted: signed by a peer, and not dated in the future."""
         self.horizon = NO_TALLY
-        self._own_count = NO_TALLY
+        self._own_tally = NO_TALLY
         """The uses that this node knew at its last collection. The horizon's signer may have missed some."""
 
     def copy_from(self, other: GarbageCollector) -> None:
@@ -59,7 +59,7 @@ class GarbageCollector:
         self.published = other.published
         self.trusted = other.trusted
         self.horizon = other.horizon
-        self._own_count = other._own_count
+        self._own_tally = other._own_tally
 
     def update(self, nodes: Iterable[NodeKey]) -> None:
         """Reread the tallies in the records of these nodes."""
@@ -74,7 +74,9 @@ class GarbageCollector:
     def choose_horizon(self, time: int) -> bool:
         """Choose the latest tally that is not later than `time`. Returns whether the horizon has changed."""
         self.trusted = {
-            node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
+            node: tally
+            for node, tally in self.published.items()
+            if tally.before <= time and self._is_trusted_signer(node, time)
         }
         # An older release would send the dropped documents back.
         candidates = () if self._roster.members.has_member_without_gc else self.trusted.values()
@@ -82,16 +84,16 @@ class GarbageCollector:
         if horizon == self.horizon:
             return False
         self.horizon = horizon
-        if horizon.before and horizon.before >= self._own_count.before:
-            self._own_count = self.count(horizon.before)
+        if horizon.before and horizon.before >= self._own_tally.before:
+            self._own_tally = self.count(horizon.before)
         return True
 
     def rewind_to(self, time: int) -> None:
         """Recount if the clocks were set back: a count that reaches into the future would miss new uses."""
-        if self._own_count.before > time:
-            self._own_count = self.count(time)
+        if self._own_tally.before > time:
+            self._own_tally = self.count(time)
 
-    def _may_sign(self, node: NodeKey, time: int) -> bool:
+    def _is_trusted_signer(self, node: NodeKey, time: int) -> bool:
         """Whether a node's tally is trusted: it is or was a peer, and is not evicted, orphaned or quarantined."""
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
@@ -104,7 +106,7 @@ class GarbageCollector:
 
     # Documents that are dropped.
 
-    def is_collected(self, record: Record, horizon: Tally | None = None) -> bool:
+    def is_collectable(self, record: Record, horizon: Tally | None = None) -> bool:
         """Whether a record can be dropped: its lease ended before the horizon, and its token use is counted."""
         horizon = horizon or self.horizon
         certified = self._chain.certified(record.credential) if 0 < record.ends < horizon.before else None
@@ -122,9 +124,9 @@ class GarbageCollector:
         issuer = self._chain.issuer(certified.joined_with or b"")
         return issuer if isinstance(issuer, InviteCertificate) else None
 
-    def ended(self, horizon: Tally | None = None) -> list[NodeKey]:
-        """The nodes for whose records `is_collected` holds. Scans all records."""
-        return sorted(node for node, record in self._replica.records.items() if self.is_collected(record, horizon))
+    def collectable_nodes(self, horizon: Tally | None = None) -> list[NodeKey]:
+        """The nodes for whose records `is_collectable` holds. Scans all records."""
+        return sorted(node for node, record in self._replica.records.items() if self.is_collectable(record, horizon))
 
     def unneeded_credentials(self) -> list[CertifiedNode]:
         """The counted admissions that no record and no remaining admission depends on. Scans all of them."""
@@ -145,23 +147,25 @@ class GarbageCollector:
     @property
     def tallies(self) -> tuple[Tally, ...]:
         """Together with the stored certificates, these give the uses of all invitations."""
-        tallies = (self._own_count, *(self.trusted[node] for node in sorted(self.trusted)))
+        tallies = (self._own_tally, *(self.trusted[node] for node in sorted(self.trusted)))
         return tuple(tally for tally in tallies if tally.before)
 
     def count(self, before: int) -> Tally:
         """Build a tally of all uses before a time that this node knows. Scans all certificates."""
         credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
         days = {count_key(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
-        carried: dict[bytes, int] = {}
+        carried_over: dict[bytes, int] = {}
         for tally in self.tallies:
-            carried |= {key: min(count.last_day, carried.get(key, LAST_DAY)) for key, count in tally.counts.items()}
-        days = carried | days
+            carried_over |= {
+                key: min(count.last_day, carried_over.get(key, LAST_DAY)) for key, count in tally.counts.items()
+            }
+        days = carried_over | days
         uses = uses_by_count_key(credentials, self.tallies, before)
         counts = {key: Count(number, days.get(key, LAST_DAY)) for key, number in uses.items()}
 
         def priority(key: bytes) -> tuple[bool, int, bytes]:
             """Highest for a count whose certificates may be gone, and whose invitation is still valid."""
             day = counts[key].last_day
-            return key in carried and day >= before // DAY, day, key
+            return key in carried_over and day >= before // DAY, day, key
 
         return Tally(before, {key: counts[key] for key in sorted(counts, key=priority)[-MAX_COUNTS:]})

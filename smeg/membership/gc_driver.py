@@ -67,13 +67,14 @@ class GcDriver:
     def is_collected(self) -> bool:
         """Whether this node is ephemeral, and has been offline for so long that it has to join again."""
         record = self._store.replica.records.get(self._own)
-        return self._must_rejoin or (record is not None and self._gc.is_collected(record))
+        return self._must_rejoin or (record is not None and self._gc.is_collectable(record))
 
-    def follow_horizon(self, now: float, has_polled: bool) -> StoreChanges | None:
-        """Update the horizon, and collect the documents before it. None if the horizon is unchanged."""
+    def follow_horizon(self, now: float, force: bool) -> StoreChanges | None:
+        """Update the horizon if tallies have changed or `force` is set, and collect garbage. None if it has not
+        moved."""
         store, gc = self._store, self._gc
         inputs = gc.published, store.roster.members.has_member_without_gc
-        if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not has_polled):
+        if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not force):
             return None
         self._last_horizon_inputs = inputs
         error = self._clock_error(now)
@@ -106,26 +107,26 @@ class GcDriver:
 
     def _renew_lease(self, own: Member, offline: frozenset[NodeKey], now: float) -> int:
         """The lease end that the record should have. Sets `_must_rejoin` if renewing is pointless."""
-        ends, wanted = own.record.ends, min(self.likely_time(now) + EPHEMERAL_LEASE_SECONDS, MAX_TIME)
-        if wanted < ends + STEP_SECONDS:
+        ends, renewed_end = own.record.ends, min(self.likely_time(now) + EPHEMERAL_LEASE_SECONDS, MAX_TIME)
+        if renewed_end < ends + STEP_SECONDS:
             self._renewal_due_at = None
             return ends
         if self._renewal_due_at is None:
             self._renewal_due_at = now
         waited = now - self._renewal_due_at
         if self._clock_error(now).is_checked or waited >= CLOCK_WAIT_SECONDS:
-            return wanted
+            return renewed_end
         if waited < CLOCK_WAIT_ALONE_SECONDS or not self._is_alone(own, offline):
             return ends
-        self._must_rejoin = self._can_only_join_again(own)
-        return ends if self._must_rejoin else wanted
+        self._must_rejoin = self._needs_rejoin(own)
+        return ends if self._must_rejoin else renewed_end
 
     def _is_alone(self, own: Member, offline: frozenset[NodeKey]) -> bool:
         members = self._store.roster.members
         partners = members.rings.peers if own.role is Role.CLIENT else members
         return all(key in offline for key in partners if key != self._own)
 
-    def _can_only_join_again(self, own: Member) -> bool:
+    def _needs_rejoin(self, own: Member) -> bool:
         """Whether the lease is long over but the token is still valid. All known peers may be gone, while the token
         leads to new ones. A clock that is past the token's deadline may be wrong, and joining would fail anyway."""
         invite = self._store.chain.issuer(own.certified.joined_with or b"")
@@ -142,27 +143,27 @@ class GcDriver:
         is_member_peer = own.role is Role.PEER and self._own in members
         if not is_member_peer or members.has_member_without_gc or not error.is_checked:
             return None
-        latest = _step_before(self._wall() - max(error.upper_bound, 0) - RETENTION_SECONDS)
+        latest = _round_down_to_step(self._wall() - max(error.upper_bound, 0) - RETENTION_SECONDS)
         inputs = latest, self._gc.trusted
         if self._check_at is None and inputs != self._last_tally_inputs:
-            spread = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(members))
-            self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, spread)
+            jitter = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(members))
+            self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, jitter)
         if self._check_at is None or now < self._check_at:
             return None
         live = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
-        before = min([latest, *(_step_before(member.record.ends) for member in live if member.record.ends)])
+        before = min([latest, *(_round_down_to_step(member.record.ends) for member in live if member.record.ends)])
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
         self._check_at = None
         self._last_tally_inputs = inputs if before == latest else None
-        return self._missing_tally(before, own)
+        return self._tally_to_publish(before, own)
 
-    def _missing_tally(self, before: int, own: Member) -> bytes | None:
-        """The tally for `before` if it still needs a signer; otherwise like `_poll_tally`."""
+    def _tally_to_publish(self, before: int, own: Member) -> bytes | None:
+        """The packed tally for `before` if it lacks signers. Else empty to withdraw this node's tally, or None."""
         gc = self._gc
         tally = gc.count(max(before, gc.horizon.before))
         # If the horizon is lost, this node's own count may be all that is left of the dropped uses.
         is_lost = bool(gc.tallies) and not gc.horizon.before
-        if tally.before > gc.horizon.before and not is_lost and not gc.ended(tally):
+        if tally.before > gc.horizon.before and not is_lost and not gc.collectable_nodes(tally):
             tally = gc.count(gc.horizon.before)
         signers = gc.signers(tally)
         if self._own in signers:
@@ -172,5 +173,5 @@ class GcDriver:
         return b"" if own.record.tally else None
 
 
-def _step_before(time: int) -> int:
+def _round_down_to_step(time: int) -> int:
     return max(0, time - time % STEP_SECONDS)

@@ -29,7 +29,7 @@ from smeg.documents.removes import (
     NodeEviction,
     PermanentEviction,
 )
-from smeg.documents.signed_settings import versions
+from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder
 from smeg.membership.document_store import DocumentStore
@@ -57,18 +57,18 @@ class HistoryEntry(Struct, frozen=True):
     about: bytes
     """The key of the node, admin or device. For a token, the first 8 bytes of the invite's hash."""
     by: bytes
-    """The key that signed it."""
+    """The key of the signer."""
     detail: str = ""
     version: int = 0
     """The version number of a setting. It orders the entries of one second."""
     ephemeral: bool = False
     """Whether the entry is garbage-collected along with an ephemeral member or an expired token."""
     name: str = ""
-    """The name of `about`, if that is a device."""
+    """The name of the device, if `about` is the key of one."""
 
     @property
     def id(self) -> bytes:
-        """The same on all members. If a later entry replaces this one, it has the same id."""
+        """An id that is the same on all members. A later entry that replaces this one has the same id."""
         by = self.by if self.what in (HistoryEvent.ADMIN_ADDED, HistoryEvent.ADMIN_REMOVED) else b""
         return blake2b(self.what.encode() + b"\0" + self.about + by, digest_size=PREFIX_BYTES).digest()
 
@@ -117,7 +117,7 @@ def _admin_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
 
 
 def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry | None:
-    """None if the history does not list this document. Of a change with several parts, it lists only the first."""
+    """The entry for an admin document, if it has one. Of a change with several parts, it lists only the first."""
     by = store.chain.issuer(document.by)
     signer = by.key if by is not None else b""
     match document:
@@ -142,13 +142,13 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         record = store.replica.records.get(node)
         return record.name if record is not None else node_id(node)[:SHORT_ID_LENGTH]
 
-    for name, settings in versions(store.replica.admin_documents.values()).items():
+    for name, settings in complete_versions(store.replica.admin_documents.values()).items():
         if (kind := kind_of_setting(name)) is None:
             continue
         for line in kind.history(settings, member_name):
             if (by := store.chain.issuer(line.signed_version.by)) is not None:
-                at, version = line.change or (line.signed_version.at, line.signed_version.version)
-                yield HistoryEntry(at, kind.event, line.about or by.key, by.key, line.detail, version, name=line.name)
+                at, version = line.time_and_number or (line.signed_version.at, line.signed_version.version)
+                yield HistoryEntry(at, kind.event, line.subject or by.key, by.key, line.detail, version, name=line.name)
 
 
 def _describe_grant(grant: Grant) -> str:
@@ -163,8 +163,8 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     of settings are not listed, because older releases would report them as missing. Nor are the entries of ephemeral
     members and of tokens, which would be missing once they are dropped.
     """
-    listed = set(HistoryEvent) - {HistoryEvent.CHANGED}
-    return frozenset(entry.id for entry in history if entry.what in listed and not entry.ephemeral)
+    listed_events = set(HistoryEvent) - {HistoryEvent.CHANGED}
+    return frozenset(entry.id for entry in history if entry.what in listed_events and not entry.ephemeral)
 
 
 def _signed_lists(store: DocumentStore) -> list[HistoryList]:
@@ -174,7 +174,7 @@ def _signed_lists(store: DocumentStore) -> list[HistoryList]:
     return [each for each in map(store.replica.admin_documents.get, keys) if isinstance(each, HistoryList)]
 
 
-def _founder(store: DocumentStore, admin: AdminCertificate) -> str:
+def _founder_name(store: DocumentStore, admin: AdminCertificate) -> str:
     """The name of the node that created the mesh, if `admin` is the admin key that it generated. Otherwise empty."""
     if admin.key == admin.root or NodeKey(admin.key) in store.replica.records:
         return ""
@@ -194,22 +194,22 @@ def documents(store: DocumentStore) -> list[bytes]:
 
 def history_response(store: DocumentStore, with_documents: bool) -> History:
     """The response to the `history` command."""
-    found = history_as_json(store)
+    response = history_as_json(store)
     if with_documents:
-        found["documents"] = [base64(raw) for raw in documents(store)]
-    return found
+        response["documents"] = [base64(raw) for raw in documents(store)]
+    return response
 
 
 def history_as_json(store: DocumentStore) -> History:
-    """The history as JSON values. `missing` counts the entries that admins have listed and that `store` lacks. `listed`
-    is the time of the newest list, or 0."""
+    """The history as JSON values. `missing` counts the entries that admins have listed and that `store` lacks.
+    `listed_events` is the time of the newest list, or 0."""
     history = entries(store)
     lists = _signed_lists(store)
     missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}
     listed_at = max((each.at for each in lists), default=0)
     records = store.replica.records
     admins = [admin for admin in store.chain.issuers.values() if isinstance(admin, AdminCertificate)]
-    key_names: dict[bytes, str] = {admin.key: _founder(store, admin) or "an admin key" for admin in admins}
+    key_names: dict[bytes, str] = {admin.key: _founder_name(store, admin) or "an admin key" for admin in admins}
     key_names |= {admin.root: "the root key" for admin in admins}
 
     def name_of(key: bytes) -> str:

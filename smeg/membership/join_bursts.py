@@ -36,7 +36,8 @@ class BurstDetector:
         self._is_announcement_urgent = False
 
     def add(self, changes: StoreChanges, now: float) -> float:
-        """Charge the buckets for new documents. Returns the current batch interval in seconds; 0 for no batching."""
+        """Take tokens for new documents, which may start a burst. Returns the current batch interval in seconds; 0 for
+        no batching."""
         buckets = (self._joins if key in changes.newly_certified else self._changes for key in changes.changed)
         is_within_rate = all(bucket.take(now) for bucket in buckets)
         if not is_within_rate:

@@ -47,7 +47,7 @@ class NameConflictCheck:
         self._own = own
         self._name: str | None = None
         self._check_times: list[float] = []
-        self._known_at_naming: frozenset[NodeKey] | None = None
+        self._nodes_before_name: frozenset[NodeKey] | None = None
         """The nodes that existed when this node took its name. None until it knows them all. A node that joins later
         cannot have had the name before, although its first record does not list this node yet."""
         self._up_to_date_at = 0.0
@@ -69,14 +69,14 @@ class NameConflictCheck:
         """Run a check if one is due, and return the earlier holders for this node's record; otherwise None. `absent`
         returns the nodes that are not among `members`, but may return."""
         if self._name != name:
-            self._name, self._known_at_naming = name, None
+            self._name, self._nodes_before_name = name, None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
         if not self._check_times or (is_catching_up and len(self._check_times) == 1):
             return None
         is_due = schedule.is_due(self._check_times[0])
         knows_all_members = not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members
-        if self._known_at_naming is None and knows_all_members:
-            self._known_at_naming = frozenset((*members.table, *absent()))
+        if self._nodes_before_name is None and knows_all_members:
+            self._nodes_before_name = frozenset((*members.table, *absent()))
         elif not is_due:
             return None
         if is_due:
@@ -90,7 +90,7 @@ class NameConflictCheck:
     def _is_earlier(self, member: Member) -> bool:
         """Whether a member had the name before this node. A member is later if it lists this node as earlier, has
         joined after this node took the name, or has joined through this node."""
-        if self._known_at_naming is not None and member.key not in self._known_at_naming:
+        if self._nodes_before_name is not None and member.key not in self._nodes_before_name:
             return False
         lists_this_node = self._own in member.record.earlier_holders
         joined_through_this_node = any(ancestor.node == self._own for ancestor in member.certified.with_ancestors())

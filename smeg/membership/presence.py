@@ -1,13 +1,13 @@
 """Decides from presence reports which members stay although their certificates have expired.
 
 While an admin's daemon is up, it renews the certificates of all members that are up, and a member whose certificate
-expires is out. Without an admin, every certificate expires within a year. Then the members vouch for each other: once a
-month, each member reports in its record which of the next few members, in the order of keys, it sees
-(`smeg/local/identity/presence_reports.py`). A member is out when another one has reported it missing for a year.
+expires loses its membership. Without an admin, every certificate expires within a year. Then the members vouch for each
+other: once a month, each member reports in its record which of the next few members, in the order of keys, it sees
+(`smeg/local/identity/presence_reports.py`). A membership ends after a year of reported absence.
 
-A sighting's date is the earlier of two claims: that of the reporter, and that of the node that was seen. So one wrong
-clock, or one malicious member, can neither keep nor remove another member. Days count from 1970, and `wall` and
-`expires` are in seconds since 1970.
+The day on which a node was seen is the earlier of two claims: that of the reporter, and that of the node that was seen.
+So one wrong clock, or one malicious member, can neither keep nor remove another member. Days count from 1970, and
+`wall` and `expires` are in seconds since 1970.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ from smeg.membership.certificate_store import CertificateStore
 from smeg.membership.replica import Replica
 
 YEAR = CERTIFICATE_LIFETIME // DAY
-"""Days after which a member that nobody has seen is out."""
+"""Days of reported absence after which a membership ends."""
 MONTH = 30
 """Days between two reports of a node."""
 MAX_ABSENCE = 3 * YEAR
-"""Days after which a member is out even if all others were off, too."""
+"""Days of absence after which a membership ends even if all other members were offline, too."""
 RENEWAL_GRACE = 2 * MONTH
-"""In days. An admin that was up for so long after a certificate had expired counts as having refused to renew it."""
+"""An admin that was up for this many days after a certificate had expired counts as having refused to renew it."""
 MAX_REPORTED = 256
 """A node can report at most this many of the nodes after it as missing."""
 
@@ -51,14 +51,14 @@ class Presence:
         self._replica = replica
         self._chain = chain
         self._admins = admins
-        self._sightings: PresenceEvidence | None = None
+        self._evidence: PresenceEvidence | None = None
         """None until the certificate of a member has expired."""
         self._refreshed_records: Mapping[NodeKey, Record] | None = None
         self._refreshed_day = 0
 
     def copy_from(self, other: Presence) -> None:
         """Start from the state of another object: see `DocumentStore.fork`."""
-        self._sightings = other._sightings
+        self._evidence = other._evidence
         self._refreshed_records = other._refreshed_records
         self._refreshed_day = other._refreshed_day
 
@@ -68,7 +68,7 @@ class Presence:
 
     def refresh(self, ignored: Collection[NodeKey], wall: int) -> None:
         """Read the reports of all nodes again, except those of the `ignored` ones."""
-        self._sightings = self._read_reports(ignored, wall)
+        self._evidence = self._read_reports(ignored, wall)
         self._refreshed_records = self._replica.records
         self._refreshed_day = wall // DAY
 
@@ -76,15 +76,15 @@ class Presence:
         """Whether a node is a member although its certificate has expired."""
         if is_time_limited(certified, self._chain.issuer(certified.admin)):
             return False
-        if self._sightings is None:
-            self._sightings = self._read_reports((), wall)
-        return self._sightings.stays(self._replica.records[certified.node], certified.expires, wall)
+        if self._evidence is None:
+            self._evidence = self._read_reports((), wall)
+        return self._evidence.stays(self._replica.records[certified.node], certified.expires, wall)
 
     def proof(self, certified: CertifiedNode, wall: int) -> list[Record]:
         """Some of the records that prove why a node does not stay."""
-        if self._sightings is None:
+        if self._evidence is None:
             return []
-        reporters = self._sightings.reporters_of_absence(certified.node, certified.expires, wall)
+        reporters = self._evidence.reporters_of_absence(certified.node, certified.expires, wall)
         return [self._replica.records[node] for node in reporters if node in self._replica.records]
 
     def _read_reports(self, ignored: Collection[NodeKey], wall: int) -> PresenceEvidence:
@@ -102,7 +102,7 @@ class Presence:
         return PresenceEvidence(records, expired, admins, ignored)
 
 
-class _Sighting(Struct, frozen=True):
+class _Observation(Struct, frozen=True):
     """A member has seen a node on `day`. That member has been up since the day `reporter_up_since`."""
 
     day: int
@@ -130,7 +130,7 @@ class PresenceEvidence:
     ) -> None:
         self._records = records
         self._admins = admins
-        self._sightings: defaultdict[NodeKey, list[_Sighting]] = defaultdict(list)
+        self._observations: defaultdict[NodeKey, list[_Observation]] = defaultdict(list)
         self._absences: defaultdict[NodeKey, list[_Absence]] = defaultdict(list)
         nodes = sorted(records)
         report_days: list[int] = []
@@ -154,13 +154,13 @@ class PresenceEvidence:
             self._absences[node].append(_Absence(reporter, max(day, report.since), report.day))
         if day:
             own_report = self._report_of(node)
-            agreed = day if own_report is None else min(day, own_report.day)
-            self._sightings[node].append(_Sighting(agreed, report.since))
+            confirmed_day = day if own_report is None else min(day, own_report.day)
+            self._observations[node].append(_Observation(confirmed_day, report.since))
 
     def stays(self, record: Record, expires: int, wall: int) -> bool:
         """Whether the node of a record is still a member although its certificate has expired."""
         node = record.node
-        if node not in self._sightings and not record.presence_report:
+        if node not in self._observations and not record.presence_report:
             # The node runs an older release, and no node with a newer one has ever seen it.
             return False
         if min(wall // DAY, self._agreed_day) - self._last_day_up(node, expires) >= MAX_ABSENCE:
@@ -185,13 +185,13 @@ class PresenceEvidence:
         if any(self._could_have_renewed(admin, expires // DAY) for admin in self._admins):
             # The admin has not seen the node, or has declined to renew it. Other members cannot overrule that.
             return certified_on
-        days = [each.day for each in self._sightings.get(node, ()) if each.reporter_up_since < reporters_up_before]
+        days = [each.day for each in self._observations.get(node, ()) if each.reporter_up_since < reporters_up_before]
         return max([certified_on, *days])
 
     def _could_have_renewed(self, admin: NodeKey, expiry_day: int) -> bool:
         """Whether an admin was up when a certificate expired, and for `RENEWAL_GRACE` after that."""
         report = self._report_of(admin)
-        last_seen = max((sighting.day for sighting in self._sightings.get(admin, ())), default=0)
+        last_seen = max((each.day for each in self._observations.get(admin, ())), default=0)
         return report is not None and report.since <= expiry_day and last_seen >= expiry_day + RENEWAL_GRACE
 
 

@@ -51,7 +51,7 @@ class Recovery:
         self._name = name
         self._manifest = manifest or Manifest()
         self._missing = self._manifest.entries or ()
-        self._examined: Mapping[NodeKey, AdminDocument] | None = None
+        self._computed_for: Mapping[NodeKey, AdminDocument] | None = None
         """The documents from which `_manifest`, `_missing` and `_loss` were last computed."""
         self._saved: Manifest | None = None
         self._may_save = False
@@ -82,26 +82,27 @@ class Recovery:
         before, self._saved = self._saved, self._manifest
         return [m.SaveManifest(self._store.mesh, self._manifest)] if before != self._manifest else []
 
-    def save_again(self) -> None:
-        """Make the next `update` save. Nothing is saved before the first call: the mesh may have no folder yet."""
+    def request_save(self) -> None:
+        """Make the next `update` save the manifest. Before the first call it saves nothing: the mesh may have no
+        folder."""
         self._may_save, self._saved = True, None
 
     def _recompute(self) -> None:
         """Recompute the missing entries, the manifest and the loss if the admin documents have changed."""
         documents, manifest = self._store.replica.admin_documents, self._manifest
-        if documents is self._examined:
+        if documents is self._computed_for:
             return
-        self._examined = documents
+        self._computed_for = documents
         rules = merged_state_of(enforced_rules.SETTING, documents.values())
         # Rules on trial (commit-confirmed) cannot replace lost rules: nothing would be left after the rollback.
-        lasting = rules.without_trials().setting
-        are_rules_current = lasting is not None and lasting.version >= manifest.rules_version
+        permanent_rules = rules.without_trials().setting
+        are_rules_current = permanent_rules is not None and permanent_rules.version >= manifest.rules_version
         needed = (each for each in self._missing if each.topic is not Topic.RULES or not are_rules_current)
         self._missing = tuple(filter(self._is_missing, needed))
         topics = {each.topic for each in self._missing}
         present = tuple(_entries(documents))
         is_unknown = manifest.was_damaged and manifest.entries is None
-        has_rules = any(each is not None and each.value for each in (rules.setting, lasting))
+        has_rules = any(each is not None and each.value for each in (rules.setting, permanent_rules))
         has_rules |= manifest.has_rules and Topic.RULES in topics
         self._manifest = replace(
             manifest,
@@ -129,16 +130,16 @@ class Recovery:
         return not is_retired and all(each.serial < entry.serial for each in found)
 
     def without_evicted(self, members: Members) -> Members:
-        """The members without those whose evictions are missing."""
+        """Filter out the members that the manifest lists as evicted, although their evictions are lost."""
         self._recompute()
         lost = ((NodeKey(each.key), each.serial) for each in self._missing if each.topic is Topic.EVICTIONS)
         evicted = [key for key, serial in lost if key in members and members[key].certified.serial <= serial]
         return members.change(dict.fromkeys(evicted)) if evicted else members
 
-    def compare(self, kind: PayloadKind, items: list[bytes]) -> None:
+    def clear_damage_if_matched(self, kind: PayloadKind, items: list[bytes]) -> None:
         """Clear the damage flag if this anti-entropy message shows that an intact member has the same replica."""
         if self._manifest.was_damaged and self._store.repair.is_matched_by(kind, items):
-            self._change(replace(self._manifest, was_damaged=False))
+            self._set_manifest(replace(self._manifest, was_damaged=False))
 
     def accept_loss(self, request_id: int, wall: int) -> Message:
         """Continue without the missing documents. The Store actor replies once the manifest is on disk."""
@@ -151,18 +152,18 @@ class Recovery:
                 return m.Reply(request_id, problem=error.problem)
             self._missing = ()
             since = max(wall, self._manifest.tokens_since)
-            self._change(replace(self._manifest, was_damaged=False, tokens_since=since))
-        answer = AcceptedLoss(
+            self._set_manifest(replace(self._manifest, was_damaged=False, tokens_since=since))
+        result = AcceptedLoss(
             lost=loss.in_words() if loss is not None else "",
             tokens_since=self._manifest.tokens_since or None,
             has_rules=self._manifest.has_rules,
             changed=loss is not None,
         )
         self._saved = self._manifest
-        return m.SaveManifest(self._store.mesh, self._manifest, m.Reply(request_id, answer))
+        return m.SaveManifest(self._store.mesh, self._manifest, m.Reply(request_id, result))
 
-    def _change(self, manifest: Manifest) -> None:
-        self._manifest, self._examined = manifest, None
+    def _set_manifest(self, manifest: Manifest) -> None:
+        self._manifest, self._computed_for = manifest, None
         self._recompute()
 
 

@@ -36,7 +36,7 @@ class Removals:
         """The first 8 bytes of the keys of all nodes that an admin has confirmed as members."""
         self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
         """By the first 8 bytes of the hash of a record: a document that lists it."""
-        self._closing: Map[bytes, Map[NodeKey, Revocation]] = Map()
+        self._closed_invites: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
         self.retired = RetiredTokens()
         self._orphan_cache: Map[bytes, bool] = Map()
@@ -47,7 +47,7 @@ class Removals:
         self._applied = other._applied
         self._confirmed = other._confirmed
         self._forgotten_records = other._forgotten_records
-        self._closing = other._closing
+        self._closed_invites = other._closed_invites
         self.retired = other.retired
         self._orphan_cache = other._orphan_cache
 
@@ -62,6 +62,7 @@ class Removals:
         return affected
 
     def _apply(self, keys: list[NodeKey]) -> set[NodeKey]:
+        """Update the indexes for the admin documents under these keys. Returns the affected nodes."""
         old = [self._applied[key] for key in keys if key in self._applied]
         new = [self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents]
         invites = set[bytes]()
@@ -69,16 +70,18 @@ class Removals:
             self._applied = self._applied.delete(document.node)
             if isinstance(document, Revocation) and document.closed:
                 invites.add(document.invite)
-                others = self._closing[document.invite].delete(document.node)
-                self._closing = (
-                    self._closing.set(document.invite, others) if others else self._closing.delete(document.invite)
+                others = self._closed_invites[document.invite].delete(document.node)
+                self._closed_invites = (
+                    self._closed_invites.set(document.invite, others)
+                    if others
+                    else self._closed_invites.delete(document.invite)
                 )
         for document in new:
             self._applied = self._applied.set(document.node, document)
             if isinstance(document, Revocation) and document.closed:
                 invites.add(document.invite)
-                others = self._closing.get(document.invite, Map())
-                self._closing = self._closing.set(document.invite, others.set(document.node, document))
+                others = self._closed_invites.get(document.invite, Map())
+                self._closed_invites = self._closed_invites.set(document.invite, others.set(document.node, document))
         self._orphan_cache = Map()
         affected = {document.subject for document in (*old, *new)}
         if invites:
@@ -102,7 +105,7 @@ class Removals:
         invite = self._chain.issuer(certified.invite or b"")
         return TokenSummary.of(invite) if isinstance(invite, InviteCertificate) else None
 
-    def _retirement(self, certified: CertifiedNode) -> ExpiredTokens | None:
+    def _retired_by(self, certified: CertifiedNode) -> ExpiredTokens | None:
         """The document that has retired the token of a node. A confirmed permanent node stays: see `_excludes`."""
         token = self._token(certified) if self.retired else None
         if token is None or token not in self.retired:
@@ -127,12 +130,12 @@ class Removals:
         self._forgotten_records = self._forgotten_records.update(added)
         return {node for node, record in self._replica.records.items() if record.hash[:PREFIX_BYTES] in listed}
 
-    def forgetting(self, record: Record) -> ForgottenRecords | None:
+    def forgotten_by(self, record: Record) -> ForgottenRecords | None:
         """The document by which an admin has removed ("forgotten") the dead node with this record, if any."""
         return self._forgotten_records.get(record.hash[:PREFIX_BYTES])
 
     def is_orphaned(self, certified: CertifiedNode) -> bool:
-        """The result is cached until an admin signs anything."""
+        """Whether the admission of a node or of an ancestor is void. Cached until an admin signs anything."""
         if not self._replica.admin_documents:
             return False
         uncached: list[CertifiedNode] = []
@@ -159,7 +162,7 @@ class Removals:
         3. The peer that countersigned was evicted, and the node is not listed as staying.
         4. The node's token is retired.
         """
-        if not self._is_issuer_valid(certified) or self._retirement(certified) is not None:
+        if not self._is_issuer_valid(certified) or self._retired_by(certified) is not None:
             return True
         if any(self._excludes(revocation, certified) for revocation in self._revocations_of_invite(certified)):
             return True
@@ -173,11 +176,11 @@ class Removals:
         return self._admins.is_in_force(certified.admin, certified.signed_by_admin)
 
     def _revocations_of_invite(self, certified: CertifiedNode) -> Iterable[Revocation]:
-        return self._closing.get(certified.invite, Map()).values() if certified.invite is not None else ()
+        return self._closed_invites.get(certified.invite, Map()).values() if certified.invite is not None else ()
 
     def _excludes(self, revocation: Revocation, certified: CertifiedNode) -> bool:
-        """If an invitation has only expired, confirmed nodes stay even if they are not listed: an admin whose disk was
-        restored from a backup may not know all users."""
+        """Whether a revocation ends a node's membership. If the invitation has only expired, confirmed nodes stay even
+        if they are not listed: an admin whose disk was restored from a backup may not know all users."""
         if not revocation.excludes(certified):
             return False
         invite = self._chain.issuer(revocation.invite)
@@ -210,7 +213,7 @@ class Removals:
         for ancestor in certified.with_ancestors():
             for revocation in (*self._replica.evictions(ancestor.node), *self._revocations_of_invite(ancestor)):
                 revocations[revocation.node] = revocation
-            if (retirement := self._retirement(ancestor)) is not None:
+            if (retirement := self._retired_by(ancestor)) is not None:
                 revocations[retirement.node] = retirement
             if not self._is_issuer_valid(ancestor):
                 admin_changes = self._replica.admin_changes.values()

@@ -34,11 +34,11 @@ MAX_RANGES = 16
 """Ranges that one message may describe."""
 MAX_LISTED = 4 * LEAF
 """The most nodes in a listing, and in the range with which it is compared."""
-_KEY_PREFIX = 8
+_PREFIX_BYTES = 8
 """Bytes of the key prefix that identifies a node in a listing."""
-_ENTRY = _KEY_PREFIX + DIGEST_BYTES
+_ENTRY_BYTES = _PREFIX_BYTES + DIGEST_BYTES
 """Bytes of a node in a listing."""
-_ANNEX_ID = 8
+_ANNEX_ID_BYTES = 8
 """Bytes of an annex's hash that identify it. If a node makes two annexes with the same id, it harms only itself."""
 _ITEM_OVERHEAD = 2
 """Bytes that a payload needs for each item, beside the item itself."""
@@ -58,8 +58,8 @@ class Repair:
 
     def is_matched_by(self, kind: PayloadKind, items: list[bytes]) -> bool:
         """Whether a message of a repair shows that its sender is intact, and has exactly the documents of this node."""
-        whole = pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of()]), *self._describe_ranges([""])
-        return pack(kind, items) in whole
+        matching_payloads = pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of()]), *self._describe_ranges([""])
+        return pack(kind, items) in matching_payloads
 
     def answer(self, kind: PayloadKind, items: list[bytes]) -> list[bytes]:
         """The response to a repair message. Raises `RemoteError`."""
@@ -69,7 +69,7 @@ class Repair:
                 ranges = [""] if self.is_intact else [f"{part:x}" for part in range(FAN_OUT)]
                 return [] if digest == self._replica.digest.of() else self._describe_ranges(ranges)
             case PayloadKind.RANGE_DIGESTS:
-                return self._compare_parts(_read_ranges(items))
+                return self._compare_subranges(_read_ranges(items))
             case PayloadKind.KEY_DIGESTS:
                 return self._compare_listings(_read_ranges(items))
             case PayloadKind.GET_WITH_CERTIFICATES:
@@ -79,8 +79,8 @@ class Repair:
             case PayloadKind.GET_OTHER_DOCUMENTS:
                 return self._compare_annexes(*_read_annex_ids(items))
             case PayloadKind.GET_OTHER_ANNEXES:
-                node, names = _read_annex_ids(items)
-                return _payloads(PayloadKind.DOCUMENTS, self._annexes(node, names))
+                node, their_ids = _read_annex_ids(items)
+                return _pack_bundles(PayloadKind.DOCUMENTS, self._annexes(node, their_ids))
             case _:
                 raise RemoteError("malformed", f"{kind.name} is not a message of membership gossip")
 
@@ -94,7 +94,7 @@ class Repair:
         keys, sent = list(nodes), set[bytes]()
         admin_documents = (self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents)
         bundles = [*self._admin_bundles(admin_documents, sent), *self._record_bundles(keys, sent)]
-        return _payloads(PayloadKind.DOCUMENTS, [*bundles, *self._annex_bundles(keys)])
+        return _pack_bundles(PayloadKind.DOCUMENTS, [*bundles, *self._annex_bundles(keys)])
 
     def full_state(
         self, first: Iterable[NodeKey], members: Collection[NodeKey], reserved: int = 0
@@ -121,13 +121,13 @@ class Repair:
         ]
         others = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
         limits = MAX_ITEMS - 1, MAX_PAYLOAD - reserved
-        member_payloads = _payloads(PayloadKind.FULL_STATE, of_members, *limits)
-        return member_payloads, _payloads(PayloadKind.FULL_STATE, others, *limits)
+        member_payloads = _pack_bundles(PayloadKind.FULL_STATE, of_members, *limits)
+        return member_payloads, _pack_bundles(PayloadKind.FULL_STATE, others, *limits)
 
     def credentials_of(self, invite: bytes) -> list[bytes]:
         """The certificates of all nodes admitted with an invitation, including those that no node record refers to."""
         credentials = sorted(key for key, certified in self._chain.credentials.items() if certified.invite == invite)
-        return _payloads(PayloadKind.DOCUMENTS, (bundle for _, bundle in self._chain.bundles(credentials)))
+        return _pack_bundles(PayloadKind.DOCUMENTS, (bundle for _, bundle in self._chain.bundles(credentials)))
 
     # Bundles are groups of documents that have to be in one payload. `sent` has the certificates in earlier bundles.
 
@@ -161,24 +161,26 @@ class Repair:
 
     def _documents_without_certificates(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """All documents of some nodes without certificates. The other side has these, or else asks for them."""
-        return _payloads(PayloadKind.DOCUMENTS, (bundle for node in nodes for bundle in self._documents_of(node)))
+        return _pack_bundles(PayloadKind.DOCUMENTS, (bundle for node in nodes for bundle in self._documents_of(node)))
 
-    def _documents_of(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
-        """All documents about a node and by it, except certificates and the annexes whose ids are in `held`."""
-        return [*([statement.raw] for statement in self._replica.statements(node)), *self._annexes(node, held)]
+    def _documents_of(self, node: NodeKey, their_ids: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
+        """All documents about a node and by it, except certificates and the annexes whose ids are in `their_ids`."""
+        return [*([statement.raw] for statement in self._replica.statements(node)), *self._annexes(node, their_ids)]
 
-    def _annexes(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
-        return [[annex.raw] for annex in self._replica.sorted_annexes(node) if annex.hash[:_ANNEX_ID] not in held]
+    def _annexes(self, node: NodeKey, their_ids: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
+        return [
+            [annex.raw] for annex in self._replica.sorted_annexes(node) if annex.hash[:_ANNEX_ID_BYTES] not in their_ids
+        ]
 
     def _annex_ids(self, node: NodeKey) -> list[bytes]:
-        return [annex.hash[:_ANNEX_ID] for annex in self._replica.sorted_annexes(node)]
+        return [annex.hash[:_ANNEX_ID_BYTES] for annex in self._replica.sorted_annexes(node)]
 
-    def _compare_annexes(self, node: NodeKey, held: frozenset[bytes]) -> list[bytes]:
-        """The response to a member that holds these annexes of a node: the documents that it lacks and, if it has
+    def _compare_annexes(self, node: NodeKey, their_ids: frozenset[bytes]) -> list[bytes]:
+        """The response to a member that has these annexes of a node: the documents that it lacks and, if it has
         annexes that are unknown here, a request for them."""
         ids = self._annex_ids(node)
-        request = [] if held.issubset(ids) else [pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)])]
-        return [*_payloads(PayloadKind.DOCUMENTS, self._documents_of(node, held)), *request]
+        request = [] if their_ids.issubset(ids) else [pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)])]
+        return [*_pack_bundles(PayloadKind.DOCUMENTS, self._documents_of(node, their_ids)), *request]
 
     def _describe_ranges(self, ranges: Iterable[str]) -> list[bytes]:
         """Describe ranges that differ: small ones by a listing, large ones by the digests of their subranges."""
@@ -189,15 +191,15 @@ class Repair:
             if digest.size(digits) > LEAF and len(digits) < MAX_DEPTH:
                 parts.append([digits.encode(), b"".join(digest.parts(digits))])
             else:
-                entries = (key[:_KEY_PREFIX] + node_digest for key, node_digest in digest.listing(digits).items())
+                entries = (key[:_PREFIX_BYTES] + node_digest for key, node_digest in digest.listing(digits).items())
                 listings.append([digits.encode(), b"".join(entries)])
         return [
-            *_payloads(PayloadKind.RANGE_DIGESTS, parts, 2 * MAX_RANGES),
-            *_payloads(PayloadKind.KEY_DIGESTS, listings, 2 * MAX_RANGES),
+            *_pack_bundles(PayloadKind.RANGE_DIGESTS, parts, 2 * MAX_RANGES),
+            *_pack_bundles(PayloadKind.KEY_DIGESTS, listings, 2 * MAX_RANGES),
         ]
 
-    def _compare_parts(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
-        differ: list[str] = []
+    def _compare_subranges(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
+        differing: list[str] = []
         they_lack: list[NodeKey] = []
         for digits, theirs in ranges:
             if len(theirs) != FAN_OUT * DIGEST_BYTES:
@@ -209,13 +211,13 @@ class Repair:
                     # The other side has nothing in this part, so it lacks everything that is here.
                     they_lack += self._replica.digest.listing(child)
                 elif digest != ours:
-                    differ.append(child)
-        return [*self._describe_ranges(differ), *self.documents(they_lack)]
+                    differing.append(child)
+        return [*self._describe_ranges(differing), *self.documents(they_lack)]
 
     def _compare_listings(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
         large: list[str] = []
         they_lack: list[NodeKey] = []
-        differ: list[NodeKey] = []
+        differing: list[NodeKey] = []
         we_lack: list[bytes] = []
         for digits, listing in ranges:
             theirs = dict.fromkeys(_read_listing(listing))
@@ -223,57 +225,57 @@ class Repair:
                 # A node that follows the protocol does not list a range that is large here.
                 large.append(digits)
                 continue
-            ours = {key: key[:_KEY_PREFIX] + digest for key, digest in self._replica.digest.listing(digits).items()}
-            their_prefixes = {entry[:_KEY_PREFIX] for entry in theirs}
-            they_lack += [key for key in ours if key[:_KEY_PREFIX] not in their_prefixes]
-            changed = [key for key in ours if key[:_KEY_PREFIX] in their_prefixes and ours[key] not in theirs]
-            differ += changed
+            ours = {key: key[:_PREFIX_BYTES] + digest for key, digest in self._replica.digest.listing(digits).items()}
+            their_prefixes = {entry[:_PREFIX_BYTES] for entry in theirs}
+            they_lack += [key for key in ours if key[:_PREFIX_BYTES] not in their_prefixes]
+            changed = [key for key in ours if key[:_PREFIX_BYTES] in their_prefixes and ours[key] not in theirs]
+            differing += changed
             # Anybody can make two keys with the same prefix. So an unknown entry may belong to a second node, even if
             # its prefix is known. A request for a prefix brings all nodes with it, so one request is enough.
-            requested = {key[:_KEY_PREFIX] for key in changed}
-            unknown = (entry[:_KEY_PREFIX] for entry in theirs if entry not in ours.values())
+            requested = {key[:_PREFIX_BYTES] for key in changed}
+            unknown = (entry[:_PREFIX_BYTES] for entry in theirs if entry not in ours.values())
             we_lack += [prefix for prefix in unknown if prefix not in requested]
         return [
             *self._describe_ranges(large),
             *self.documents(they_lack),
-            *self._exchange(differ),
-            *_payloads(PayloadKind.GET_WITH_CERTIFICATES, ([prefix] for prefix in we_lack), MAX_NODES),
+            *self._exchange_documents(differing),
+            *_pack_bundles(PayloadKind.GET_WITH_CERTIFICATES, ([prefix] for prefix in we_lack), MAX_NODES),
         ]
 
-    def _exchange(self, nodes: list[NodeKey]) -> list[bytes]:
+    def _exchange_documents(self, nodes: list[NodeKey]) -> list[bytes]:
         """Send the records, leaves and evictions of nodes that both sides know, and request the other side's."""
         statements = ([statement.raw] for node in nodes for statement in self._replica.statements(node))
         with_annexes = [node for node in nodes if node in self._replica.annexes]
         without_annexes = [node for node in nodes if node not in self._replica.annexes]
         return [
-            *_payloads(PayloadKind.DOCUMENTS, statements),
+            *_pack_bundles(PayloadKind.DOCUMENTS, statements),
             *(pack(PayloadKind.GET_OTHER_DOCUMENTS, [node, b"".join(self._annex_ids(node))]) for node in with_annexes),
-            *_payloads(PayloadKind.GET_DOCUMENTS, ([node[:_KEY_PREFIX]] for node in without_annexes), MAX_NODES),
+            *_pack_bundles(PayloadKind.GET_DOCUMENTS, ([node[:_PREFIX_BYTES]] for node in without_annexes), MAX_NODES),
         ]
 
     def _requested_nodes(self, items: list[bytes]) -> list[NodeKey]:
         """The nodes whose keys begin with these items, each once."""
-        prefixes = (item for item in items[:MAX_NODES] if _KEY_PREFIX <= len(item) <= KEY_BYTES)
+        prefixes = (item for item in items[:MAX_NODES] if _PREFIX_BYTES <= len(item) <= KEY_BYTES)
         return list(dict.fromkeys(key for prefix in prefixes for key in self._replica.digest.listing(prefix.hex())))
 
 
-def _payloads(
+def _pack_bundles(
     kind: PayloadKind, bundles: Iterable[list[bytes]], max_items: int = MAX_ITEMS, max_bytes: int = MAX_PAYLOAD
 ) -> list[bytes]:
     """Pack documents into payloads of at most `max_bytes` and `max_items`. A bundle is never split: the receiver could
     not use the first half, and would have to request all its ancestors."""
     payloads: list[bytes] = []
-    waiting: list[bytes] = []
+    items: list[bytes] = []
     size = 1
     for bundle in bundles:
-        more = sum(len(item) + _ITEM_OVERHEAD for item in bundle)
-        if waiting and (size + more > max_bytes or len(waiting) + len(bundle) > max_items):
-            payloads.append(pack(kind, waiting))
-            waiting = []
+        bundle_size = sum(len(item) + _ITEM_OVERHEAD for item in bundle)
+        if items and (size + bundle_size > max_bytes or len(items) + len(bundle) > max_items):
+            payloads.append(pack(kind, items))
+            items = []
             size = 1
-        waiting += bundle
-        size += more
-    return [*payloads, pack(kind, waiting)] if waiting else payloads
+        items += bundle
+        size += bundle_size
+    return [*payloads, pack(kind, items)] if items else payloads
 
 
 def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:
@@ -285,17 +287,17 @@ def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:
 
 def _read_listing(listing: bytes) -> list[bytes]:
     """The entries of a listing."""
-    if len(listing) % _ENTRY or len(listing) > MAX_LISTED * _ENTRY:
+    if len(listing) % _ENTRY_BYTES or len(listing) > MAX_LISTED * _ENTRY_BYTES:
         raise RemoteError("malformed", "the list has the wrong length")
-    return [listing[at : at + _ENTRY] for at in range(0, len(listing), _ENTRY)]
+    return [listing[at : at + _ENTRY_BYTES] for at in range(0, len(listing), _ENTRY_BYTES)]
 
 
 def _read_annex_ids(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
     """The node in a message, and the ids of its annexes."""
     node, ids = expect(items, KEY_BYTES, None)
-    if len(ids) % _ANNEX_ID or len(ids) > MAX_ANNEXES * _ANNEX_ID:
+    if len(ids) % _ANNEX_ID_BYTES or len(ids) > MAX_ANNEXES * _ANNEX_ID_BYTES:
         raise RemoteError("malformed", "the list of annexes has the wrong length")
-    return NodeKey(node), frozenset(ids[at : at + _ANNEX_ID] for at in range(0, len(ids), _ANNEX_ID))
+    return NodeKey(node), frozenset(ids[at : at + _ANNEX_ID_BYTES] for at in range(0, len(ids), _ANNEX_ID_BYTES))
 
 
 def _digits(raw: bytes) -> str:

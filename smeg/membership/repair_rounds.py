@@ -37,7 +37,7 @@ RECOVERY_INTERVAL = 2.0
 
 
 class RepairRounds:
-    """`interval` is in seconds."""
+    """The round timer of the node `own`. `interval` is the mean time between rounds, in seconds."""
 
     def __init__(self, own: NodeKey, store: DocumentStore, random: Random, interval: float) -> None:
         self._own = own
@@ -68,9 +68,9 @@ class RepairRounds:
         if partner is None:
             return []
         store = self._store
-        other = store.roster.members.get(partner)
+        partner_member = store.roster.members.get(partner)
         payloads = [store.repair.opening()]
-        if other is not None and other.record.protocol >= Since.CLOCK:
+        if partner_member is not None and partner_member.record.protocol >= Since.CLOCK:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
@@ -98,8 +98,10 @@ class RepairRounds:
             offline if hidden and (not candidates or self._random.random() < HIDDEN_FRACTION) else offline - hidden
         )
         offline_peers = [key for key in sorted(offline_to_try) if self._is_peer(key)]
-        share = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline)))
-        tries_offline = bool(offline_peers) and (not candidates or self._random.random() < share)
+        offline_probability = min(
+            OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline))
+        )
+        tries_offline = bool(offline_peers) and (not candidates or self._random.random() < offline_probability)
         if tries_offline:
             candidates = offline_peers
         if self._own in members and not members.rings.is_peer(self._own):

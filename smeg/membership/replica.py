@@ -72,10 +72,10 @@ class Replica:
         self.fallbacks: Map[NodeKey, AdminDocument] = Map()
         """Documents that another admin has replaced, or whose admin was removed. They may become valid again after the
         next admin change. They are not in the digest."""
-        self._lasting_keys: Map[NodeKey, frozenset[NodeKey]] = Map()
+        self._derived_keys: Map[NodeKey, frozenset[NodeKey]] = Map()
         """By evicted node: the derived keys under which `admin_documents` holds permanent copies of its evictions."""
         self._digest = RangeDigest()
-        self._stale: set[NodeKey] = set()
+        self._undigested: set[NodeKey] = set()
         """Nodes with changes that are not in the digest yet. One message may bring many annexes of one node."""
         self._obsolete: list[bytes] = []
 
@@ -87,7 +87,7 @@ class Replica:
         self.admin_changes = other.admin_changes
         self.annexes = other.annexes
         self.fallbacks = other.fallbacks
-        self._lasting_keys = other._lasting_keys
+        self._derived_keys = other._derived_keys
         self._digest = other.digest
 
     # Records.
@@ -100,7 +100,7 @@ class Replica:
         outcome = Outcome.NEWER if stored is None else _compare(record, stored)
         if outcome.is_stored:
             self.records = self.records.set(record.node, record)
-            self._stale.add(record.node)
+            self._undigested.add(record.node)
             if record.floor > (stored.floor if stored else 0):
                 self.drop_annexes(record.node, below=record.floor)
         return outcome
@@ -117,7 +117,7 @@ class Replica:
         if node in self.leaves:
             self._obsolete.append(self.leaves[node].hash)
             self.leaves = self.leaves.delete(node)
-        self._stale.add(node)
+        self._undigested.add(node)
 
     # Removes.
 
@@ -128,13 +128,13 @@ class Replica:
         if isinstance(remove, Leave):
             self.leaves = self.leaves.set(remove.node, remove)
         else:
-            self._index_lasting(remove)
+            self._index_derived_key(remove)
             self.admin_documents = self.admin_documents.set(remove.node, remove)
             if isinstance(stored, AdminDocument) and stored.by != remove.by:
                 self.add_fallback(stored)
             if isinstance(remove, AdminChange):
                 self.admin_changes = self.admin_changes.set(remove.node, remove)
-        self._stale.add(remove.node)
+        self._undigested.add(remove.node)
         return Outcome.NEWER
 
     def remove_under_same_key(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
@@ -147,26 +147,26 @@ class Replica:
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)
         if key not in self.fallbacks:
-            others = self._lasting_keys[document.subject] - {key}
-            self._lasting_keys = _set_or_delete(self._lasting_keys, document.subject, others or None)
-        self._stale.add(key)
+            others = self._derived_keys[document.subject] - {key}
+            self._derived_keys = _set_or_delete(self._derived_keys, document.subject, others or None)
+        self._undigested.add(key)
 
     def add_fallback(self, document: AdminDocument) -> None:
-        self._index_lasting(document)
+        self._index_derived_key(document)
         stored = self.fallbacks.get(document.node)
         if stored is not None and stored.hash != document.hash:
             self._obsolete.append(stored.hash)
         self.fallbacks = self.fallbacks.set(document.node, document)
 
-    def _index_lasting(self, document: AdminDocument) -> None:
+    def _index_derived_key(self, document: AdminDocument) -> None:
         if document.subject != document.node:
-            keys = self._lasting_keys.get(document.subject, frozenset())
-            self._lasting_keys = self._lasting_keys.set(document.subject, keys | {document.node})
+            keys = self._derived_keys.get(document.subject, frozenset())
+            self._derived_keys = self._derived_keys.set(document.subject, keys | {document.node})
 
     def evictions(self, node: NodeKey) -> list[NodeEviction]:
         """All evictions of a node. If a node's key equals the derived key of another type of admin document, that
         document evicts the node, as it does in older releases."""
-        keys = (node, *self._lasting_keys.get(node, ()))
+        keys = (node, *self._derived_keys.get(node, ()))
         documents = (self.admin_documents[key] for key in keys if key in self.admin_documents)
         return [each if isinstance(each, NodeEviction) else read_as_eviction(each.document) for each in documents]
 
@@ -183,7 +183,7 @@ class Replica:
             fallback = max(losers, key=lambda document: document.order, default=None)
             self.admin_documents = _set_or_delete(self.admin_documents, key, winner)
             self.fallbacks = _set_or_delete(self.fallbacks, key, fallback)
-            self._stale.add(key)
+            self._undigested.add(key)
             changed.append(key)
         return changed
 
@@ -203,7 +203,7 @@ class Replica:
         return Outcome.OLDER if is_full and annex.order < oldest(by_label).order else Outcome.NEWER
 
     def add_annex(self, annex: Annex) -> Outcome:
-        """Offer an annex. Raises the same error as `compare_annex`."""
+        """Merge an annex. Raises the same error as `compare_annex`."""
         outcome = self.compare_annex(annex)
         if outcome.is_stored:
             by_label: Map[str, Annex] = self.annexes.get(annex.node, Map())
@@ -215,7 +215,7 @@ class Replica:
             if replaced is not None:
                 self._obsolete.append(replaced.hash)
             self.annexes = self.annexes.with_annexes(annex.node, changed)
-            self._stale.add(annex.node)
+            self._undigested.add(annex.node)
         return outcome
 
     def drop_annexes(self, node: NodeKey, below: float = inf) -> None:
@@ -225,7 +225,7 @@ class Replica:
         if dropped:
             self.annexes = self.annexes.with_annexes(node, {annex.label: None for annex in dropped})
             self._obsolete += sorted(annex.hash for annex in dropped)
-            self._stale.add(node)
+            self._undigested.add(node)
 
     def has_annex(self, annex: Annex) -> bool:
         return self.annexes.get(annex.node, Map()).get(annex.label) is annex
@@ -250,9 +250,9 @@ class Replica:
     @property
     def digest(self) -> RangeDigest:
         """The Merkle tree over all documents, updated lazily."""
-        if self._stale:
-            self._digest = self._digest.change({node: self._digest_of(node) for node in self._stale})
-            self._stale.clear()
+        if self._undigested:
+            self._digest = self._digest.change({node: self._digest_of(node) for node in self._undigested})
+            self._undigested.clear()
         return self._digest
 
     def __iter__(self) -> Iterator[NodeKey]:

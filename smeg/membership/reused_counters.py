@@ -17,7 +17,8 @@ from smeg.schedule import Schedule
 ALARM_SECONDS = 600.0
 """Seconds from a node's last reused counter until the alarm clears."""
 COUNTER_SKIP = 1000
-"""Counters that a daemon skips once its duplicate has stopped, which may have used some since its last report."""
+"""A daemon raises its counter by this much once its duplicate has stopped, to pass all counters that the duplicate
+may have used unseen. So a jump of at least half of this shows that the duplicate is gone."""
 
 
 class ReusedCounter(Struct, frozen=True):
@@ -35,12 +36,12 @@ class ReusedCounterAlarm:
     def problem(self) -> Problem | None:
         return max(self._latest.values(), key=lambda each: each[1])[0].problem if self._latest else None
 
-    def add(self, found: ReusedCounter, now: float) -> None:
-        self._latest[found.node] = found, now
+    def add(self, reuse: ReusedCounter, now: float) -> None:
+        self._latest[reuse.node] = reuse, now
 
-    def act(self, records: Mapping[NodeKey, Record], schedule: Schedule) -> None:
-        """Clear the alarms that have timed out, or whose node has skipped ahead by `COUNTER_SKIP`."""
-        for node, (found, seen_at) in list(self._latest.items()):
-            has_duplicate_stopped = node in records and records[node].counter >= found.counter + COUNTER_SKIP // 2
+    def expire(self, records: Mapping[NodeKey, Record], schedule: Schedule) -> None:
+        """Clear the alarms that have timed out, or whose node's counter has jumped (see `COUNTER_SKIP`)."""
+        for node, (reuse, seen_at) in list(self._latest.items()):
+            has_duplicate_stopped = node in records and records[node].counter >= reuse.counter + COUNTER_SKIP // 2
             if has_duplicate_stopped or schedule.is_due(seen_at + ALARM_SECONDS):
                 del self._latest[node]

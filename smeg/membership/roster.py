@@ -3,7 +3,7 @@
 `Roster.verdict` applies the rules in order. `DocumentStore` calls `update` with the nodes whose documents have changed,
 and `members` is published whenever `version` has grown. The verdict uses:
 
-- `removals.py`: whether a node is out because of another node's eviction, a revoked invitation or a removed admin;
+- `removals.py`: whether a node is excluded because of another node's eviction, a revoked invitation or a removed admin;
 - `admins.py`: which documents of a removed admin stay valid;
 - `presence.py`: whether a member stays although its certificate has expired.
 
@@ -46,7 +46,7 @@ class Verdict(Enum):
     KEY_CONFLICT = "usurping"
     """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
     QUARANTINED = "quarantined"
-    """The node's invitation is overdrawn: more nodes have used it than it allows. No admin has confirmed the node."""
+    """More nodes have used the node's invitation than it allows, and no admin has confirmed the node."""
     FORGOTTEN = "forgotten"
     """An admin has removed the node because it was dead, and the node has signed no record since."""
     ENDED = "ended"
@@ -108,11 +108,11 @@ class Roster:
             return Verdict.REMOVED
         if self.removals.is_orphaned(certified):
             return Verdict.ORPHANED
-        if self._usurps_a_key(certified):
+        if self._loses_key_conflict(certified):
             return Verdict.KEY_CONFLICT
-        if self._is_overdrawn(certified.invite) and not self.removals.is_confirmed(node):
+        if self._is_over_use_limit(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
-        if self.removals.forgetting(self._replica.records[node]) is not None:
+        if self.removals.forgotten_by(self._replica.records[node]) is not None:
             return Verdict.FORGOTTEN
         if certified.expires <= wall and not self._presence.stays(certified, wall):
             return Verdict.EXPIRED
@@ -133,8 +133,8 @@ class Roster:
             return True
         return any(eviction.ends(certified) for eviction in self._replica.evictions(node))
 
-    def _usurps_a_key(self, certified: CertifiedNode) -> bool:
-        """Proofs take time to check, so they are only checked if two nodes claim the same key."""
+    def _loses_key_conflict(self, certified: CertifiedNode) -> bool:
+        """The test for `Verdict.KEY_CONFLICT`. Proofs are slow, so they are only checked if two nodes claim one key."""
         others = self._claimants(_exchange_keys(certified)) - {certified.node}
         if not others or self._chain.node_certificate(certified).proven:
             return False
@@ -144,7 +144,7 @@ class Roster:
             if other is not None and not self.is_removed(other.node) and not self.removals.is_orphaned(other)
         )
 
-    def _is_overdrawn(self, invite: bytes | None) -> bool:
+    def _is_over_use_limit(self, invite: bytes | None) -> bool:
         if invite is None:
             return False
         certificate = self._chain.issuer(invite)
@@ -199,30 +199,30 @@ class Roster:
         return {node for key in keys for node in self._key_claims.get(key, ())}
 
     def _reindex_invite(self, node: NodeKey, before: CertifiedNode | None, after: CertifiedNode | None) -> set[NodeKey]:
-        """Returns the users of an invitation that has become overdrawn, or no longer is.
+        """Returns the users of an invitation that has crossed its use limit, in either direction.
 
         Evicted and orphaned nodes release their use. So if a malicious peer admits fake nodes, its eviction undoes the
         harm.
         """
-        was_out = node in self._evicted_or_orphaned
-        is_out = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
-        if is_out and not was_out:
+        was_excluded = node in self._evicted_or_orphaned
+        is_excluded = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
+        if is_excluded and not was_excluded:
             self._evicted_or_orphaned = self._evicted_or_orphaned.set(node, None)
-        elif was_out and not is_out:
+        elif was_excluded and not is_excluded:
             self._evicted_or_orphaned = self._evicted_or_orphaned.delete(node)
-        old_invite = None if was_out or before is None else before.joined_with
-        new_invite = None if is_out or after is None else after.joined_with
+        old_invite = None if was_excluded or before is None else before.joined_with
+        new_invite = None if is_excluded or after is None else after.joined_with
         if old_invite == new_invite:
             return set()
         return self._count_use(old_invite, -1) | self._count_use(new_invite, 1)
 
-    def _count_use(self, invite: bytes | None, step: int) -> set[NodeKey]:
+    def _count_use(self, invite: bytes | None, delta: int) -> set[NodeKey]:
         if invite is None:
             return set()
-        was_overdrawn = self._is_overdrawn(invite)
-        uses = self._invite_uses.get(invite, 0) + step
+        was_over_limit = self._is_over_use_limit(invite)
+        uses = self._invite_uses.get(invite, 0) + delta
         self._invite_uses = self._invite_uses.set(invite, uses) if uses else self._invite_uses.delete(invite)
-        if self._is_overdrawn(invite) == was_overdrawn:
+        if self._is_over_use_limit(invite) == was_over_limit:
             return set()
         return {node for node, certified in self._indexed.items() if certified.invite == invite}
 
@@ -286,8 +286,8 @@ class Roster:
         certified = self.certified(node)
         if certified is None or certified.curve != curve or node in self.members:
             return []
-        forgetting = self.removals.forgetting(self._replica.records[node])
-        return [*self.removals.documents_about(certified), *([forgetting] if forgetting is not None else [])]
+        listing = self.removals.forgotten_by(self._replica.records[node])
+        return [*self.removals.documents_about(certified), *([listing] if listing is not None else [])]
 
     def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
         """The records in which other members report that they have not seen an expired node for a year."""

@@ -28,8 +28,8 @@ PAUSE_PER_CLIENT = 0.001
 
 
 def goes_to_peers(changes: StoreChanges, own: NodeKey, sender: NodeKey | None, rings: Rings) -> bool:
-    """Whether to forward updates to peers. A client forwards only urgent ones from peer to peer, because peers gossip
-    with each other. If they cannot, the digests in the client's heartbeats trigger anti-entropy."""
+    """Whether to forward updates to peers. A client passes only urgent updates from one peer to another, because peers
+    gossip with each other. If peers are partitioned, the digests in the client's heartbeats trigger anti-entropy."""
     return rings.is_peer(own) or sender is None or not rings.is_peer(sender) or changes.are_urgent
 
 
@@ -66,7 +66,8 @@ class Rumours:
         self.due_at = due_at if self.due_at is None else min(self.due_at, due_at)
 
     def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
-        """Empty the queue. A neighbour from which all queued documents came is skipped."""
+        """Drain the queue into messages for the neighbours. A neighbour from which all queued documents came is
+        skipped."""
         to = tuple(key for key in neighbours if self._senders != {key})
         payloads = chunks(PayloadKind.DOCUMENTS, [*self._certificates, *self._statements.values()])
         self._certificates.clear()

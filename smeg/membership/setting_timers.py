@@ -39,22 +39,23 @@ class SettingTimers:
         self._documents: Mapping[NodeKey, AdminDocument] | None = None
         self._changes: dict[NamedChange, _ChangeTimes] = {}
 
-    def read(self, documents: Mapping[NodeKey, AdminDocument], members: int, schedule: Schedule) -> SettingsClock:
-        """Update the timers and return their state; first with the documents from disk. `members` is the mesh's
-        size."""
+    def poll(self, documents: Mapping[NodeKey, AdminDocument], mesh_size: int, schedule: Schedule) -> SettingsClock:
+        """Update the timers and return their state. The first call must have the documents from disk."""
         wall = self._wall()
-        error = self._clocks.error(wall, schedule.now, members - 1)
+        error = self._clocks.error(wall, schedule.now, mesh_size - 1)
         if documents is not self._documents:
             self._track_changes(documents, wall, schedule.now)
         for each in self._changes.values():
             if each.until and not each.has_timed_out:
-                # Use the slower median, so that a trial is not skipped.
-                by_clock = schedule.now + each.until - (wall - error.upper_bound)
-                each.has_timed_out = schedule.is_due(min(by_clock, each.arrived + each.until - each.at))
-        latest = wall - error.estimate + TOLERATED_SKEW
+                # Use the earliest plausible time, so that a fast clock does not end a trial at once.
+                deadline = schedule.now + each.until - (wall - error.upper_bound)
+                each.has_timed_out = schedule.is_due(min(deadline, each.arrived + each.until - each.at))
+        max_timestamp = wall - error.estimate + TOLERATED_SKEW
         return SettingsClock(
             frozenset(key for key, each in self._changes.items() if each.has_timed_out),
-            frozenset(key for key, each in self._changes.items() if each.at > latest - (schedule.now - each.arrived)),
+            frozenset(
+                key for key, each in self._changes.items() if each.at > max_timestamp - (schedule.now - each.arrived)
+            ),
             error.is_checked and len(self._changes) > 1,
             error.estimate,
         )
@@ -65,6 +66,6 @@ class SettingTimers:
         for name in LAST_WRITER_WINS:
             for id_, version in merged_state_of(name, documents.values()).changes.items():
                 at, until = version.change.at, summary(version.setting).until
-                # With a clock that is behind, such a trial would otherwise restart with each daemon restart.
+                # A stored trial dated in the future counts as over. It would otherwise begin anew at each restart.
                 has_timed_out = is_from_disk and bool(until) and at > wall
                 self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, until, now, has_timed_out)

@@ -16,19 +16,19 @@ HIDDEN = "hidden"
 class ShownMembers:
     def __init__(self) -> None:
         self.members = Members()
-        self._everybody = self.members
+        self._all_members = self.members
         self._hidden = NOBODY
 
-    def update(self, everybody: Members, hidden: frozenset[NodeKey]) -> list[tuple[NodeKey, str]]:
+    def update(self, all_members: Members, hidden: frozenset[NodeKey]) -> list[tuple[NodeKey, str]]:
         """Bring `members` up to date. Returns (key, `HIDDEN`) for each newly hidden member."""
         before = self.members
         toggled = hidden ^ self._hidden if hidden is not self._hidden else NOBODY
         if hidden:
-            keys = everybody.changed_since(self._everybody) | toggled
-            changed = {key: None if key in hidden else everybody.get(key) for key in keys}
-            self.members = before.change(changed, part_of=everybody)
+            keys = all_members.changed_since(self._all_members) | toggled
+            changed = {key: None if key in hidden else all_members.get(key) for key in keys}
+            self.members = before.change(changed, part_of=all_members)
         else:
-            self.members = everybody
-        self._everybody, self._hidden = everybody, hidden
+            self.members = all_members
+        self._all_members, self._hidden = all_members, hidden
         self.members.prepare()
-        return [(key, HIDDEN) for key in sorted(toggled & hidden) if key in before and key in everybody]
+        return [(key, HIDDEN) for key in sorted(toggled & hidden) if key in before and key in all_members]

@@ -56,7 +56,7 @@ class SnapshotPublisher:
         """The replies to `Publish`. They are sent after the snapshots that contain the published documents."""
         self.members = Members()
         """As last announced, including the hidden members."""
-        self._announced_basis: tuple[object, ...] | None = None
+        self._announced_inputs: tuple[object, ...] | None = None
         """The inputs from which the last `MembersChanged` was built."""
         self._last = m.FactsChanged(
             store.mesh,
@@ -88,9 +88,10 @@ class SnapshotPublisher:
         return out
 
     def _poll_settings(self, schedule: Schedule) -> SettingsInForce:
-        """Like `_authority` and `_poll_members`, this returns the last announced object if nothing has changed."""
+        """The current settings. As in `_authority` and `_poll_members`, the last object is reused if it is
+        unchanged."""
         documents, last = self._store.replica.admin_documents, self._last.facts.settings
-        clock = self._setting_timers.read(documents, len(self.members), schedule)
+        clock = self._setting_timers.poll(documents, len(self.members), schedule)
         is_same = documents is last.documents and (clock, self._recovery.loss) == (last.clock, last.loss)
         return last if is_same else SettingsInForce(self._mesh, documents, clock, self._recovery.loss)
 
@@ -121,7 +122,7 @@ class SnapshotPublisher:
 
     def _poll_members(self) -> m.MembersChanged:
         roster, transfer = self._store.roster, self._transfer
-        basis = (
+        inputs = (
             roster.version,
             transfer.initial_sync,
             transfer.may_lack_removals,
@@ -129,9 +130,9 @@ class SnapshotPublisher:
             self.hidden,
             self.is_collected,
         )
-        if (basis, self._recovery.loss) == self._announced_basis:
+        if (inputs, self._recovery.loss) == self._announced_inputs:
             return self._last.members
-        self._announced_basis = basis, self._recovery.loss
+        self._announced_inputs = inputs, self._recovery.loss
         members = self.certain_members()
         members.prepare()
         hidden = self._shown.update(members, self.hidden)

@@ -30,14 +30,14 @@ INTERRUPTED_AFTER = 5.0
 """Seconds without a payload after which the transfer counts as interrupted."""
 OVERDUE_AFTER = 10.0
 """Seconds after the first interruption during which other members are asked for the state."""
-_PART = struct.Struct(f">{DIGEST_BYTES}sHHH")
+_PART_HEADER = struct.Struct(f">{DIGEST_BYTES}sHHH")
 _MAX_PARTS = 0xFFFF
 _MAX_OUT_OF_ORDER = 16_384
 """Documents that are buffered because their part arrived before the one with their certificates."""
 _MAX_HOST_NUMBERS = 25_000
 """Host numbers (the host parts of members' IPv4 addresses) that fit into a payload."""
-_FULL_PAYLOAD = MAX_PAYLOAD - 3 * MAX_DOCUMENT
-"""In bytes. A smaller payload had room for another record with its certificates, so it is the last one."""
+_FULL_PAYLOAD_BYTES = MAX_PAYLOAD - 3 * MAX_DOCUMENT
+"""A smaller payload had room for another record with its certificates, so it is the last one."""
 
 
 class PartHeader(Struct, frozen=True):
@@ -53,13 +53,13 @@ class PartHeader(Struct, frozen=True):
 
     def with_documents(self, payload: bytes) -> bytes:
         """A `STATE_PART` payload: this header, followed by the items of `payload`."""
-        header = _PART.pack(self.state, self.index, self.of_members, self.total)
+        header = _PART_HEADER.pack(self.state, self.index, self.of_members, self.total)
         return pack(PayloadKind.STATE_PART, [header]) + payload[1:]
 
 
 def read_part(items: list[bytes]) -> PartHeader:
     """Raises `RemoteError`."""
-    return PartHeader(*_PART.unpack(*expect(items[:1], _PART.size)))
+    return PartHeader(*_PART_HEADER.unpack(*expect(items[:1], _PART_HEADER.size)))
 
 
 def read_taken_numbers(items: list[bytes]) -> frozenset[int]:
@@ -99,7 +99,9 @@ class StateTransfer:
     def payloads_for(self, requester: Member) -> list[bytes]:
         """All documents of the mesh."""
         store = self._store
-        of_members, others = store.repair.full_state((self._own, requester.key), store.roster.members, _PART.size + 2)
+        of_members, others = store.repair.full_state(
+            (self._own, requester.key), store.roster.members, _PART_HEADER.size + 2
+        )
         payloads = [*of_members, *others]
         if requester.record.protocol < Since.STATE_PARTS or len(payloads) > _MAX_PARTS:
             return payloads
@@ -127,7 +129,7 @@ class StateTransfer:
         """Start waiting for a transfer, because this node knows no other member yet."""
         self.initial_sync = InitialSync.UNDER_WAY
 
-    def completed(self) -> None:
+    def mark_complete(self) -> None:
         self.initial_sync = InitialSync.COMPLETE
         self.may_lack_removals = False
         self.numbers = None
@@ -164,17 +166,17 @@ class StateTransfer:
         transfer.received.add(part.index)
         transfer.early += waiting[: _MAX_OUT_OF_ORDER - len(transfer.early)]
         if len(transfer.received) == part.total:
-            self.completed()
+            self.mark_complete()
 
     def add_unnumbered(self, sender: bytes, size: int, has_annexes: bool, now: float) -> bool:
-        """Record a payload of `size` bytes from releases 0.1 to 1.2. Returns whether the caller must send the sender a
-        request, because only the response will mark the end of the state."""
+        """Record a payload of `size` bytes from releases 0.1 to 1.2. Returns whether the caller must now send any
+        request to the sender: its response is queued behind the state, and so marks the end."""
         if self.initial_sync is InitialSync.COMPLETE:
             return False
         transfer = self._transfer_for(sender, None, now)
         transfer.received.add(len(transfer.received))
-        if size < _FULL_PAYLOAD:
-            self.completed()
+        if size < _FULL_PAYLOAD_BYTES:
+            self.mark_complete()
             return False
         if has_annexes:
             self.may_lack_removals = False
@@ -184,7 +186,7 @@ class StateTransfer:
         """End an unnumbered transfer: the state is queued all at once, so any other message follows its end."""
         transfer = self._transfers.get(sender)
         if transfer is not None and transfer.state is None:
-            self.completed()
+            self.mark_complete()
 
     def _transfer_for(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
         self.may_lack_removals |= self.may_contain_former_members(part)
@@ -199,8 +201,9 @@ class StateTransfer:
             self.initial_sync = InitialSync.UNDER_WAY
             self._interrupted_at = now + INTERRUPTED_AFTER
 
-    def act(self, schedule: Schedule) -> None:
-        """Handle the timeouts. They start once this node has a record, without which it cannot ask for the state."""
+    def check_timeouts(self, schedule: Schedule) -> None:
+        """Mark the sync as interrupted or overdue. The timers start once this node has a record, which it needs to
+        ask."""
         if self.initial_sync is InitialSync.UNDER_WAY:
             if self._interrupted_at is None and self._own in self._store.replica.records:
                 self._note_progress(schedule.now)

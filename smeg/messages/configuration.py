@@ -41,7 +41,7 @@ class ResolvedAvoided(Struct, frozen=True):
 
 
 class SelfConfigured(Struct, frozen=True):
-    """The reloaded settings for this node's own member record."""
+    """The reloaded settings for this node's own record."""
 
     mesh: str
     settings: MeshSettings

@@ -82,8 +82,8 @@ class SendNonMember(Struct, frozen=True):
 
 
 class SendToKeyHolders(Struct, frozen=True):
-    """Send a duplicate identity hello over every connection that has authenticated with `curve`. If there is no such
-    connection, `endpoints` are dialled."""
+    """Send a duplicate-identity challenge over every connection that has authenticated with `curve`. If there is no
+    such connection, `endpoints` are dialled."""
 
     mesh: str
     curve: bytes
@@ -92,12 +92,12 @@ class SendToKeyHolders(Struct, frozen=True):
 
 
 class DuplicateCheckContacts(Struct, frozen=True):
-    """The members that reflect this daemon's hellos to other daemons with its keys. A change starts a new check."""
+    """The members that reflect this daemon's challenges to other daemons with its keys. A change starts a new check."""
 
     mesh: str
     contacts: tuple[Contact, ...]
     restored: int
-    """This daemon's `StoredMesh.restored`."""
+    """When this daemon's state was last restored from a backup, as Unix time; 0 if never."""
     counter: int
     """The sequence number of the newest member record that this daemon has signed."""
 
@@ -115,7 +115,7 @@ class DuplicateWasRestored(Struct, frozen=True):
 
     mesh: str
     restored: int
-    """The other daemon's `StoredMesh.restored`."""
+    """When the other daemon was restored, as Unix time."""
 
 
 class Dial(Struct, frozen=True):

@@ -18,7 +18,7 @@ class DevicesServed(Struct, frozen=True):
     mesh: str
     clients: tuple[Device, ...]
     standby: Mapping[bytes, int] = field(default_factory=dict)
-    """The devices that their other peer serves now: WireGuard key → the failover generation ("turn") of that peer."""
+    """The devices that their other peer serves now: WireGuard key → the failover epoch of that peer."""
 
 
 class DevicesSeen(Struct, frozen=True):
@@ -28,7 +28,7 @@ class DevicesSeen(Struct, frozen=True):
     handshakes: Mapping[bytes, int]
     """The Unix time of the last handshake."""
     connected_standby: Mapping[bytes, int]
-    """The entries of `DevicesServed.standby` whose device has connected to this node during that generation."""
+    """The entries of `DevicesServed.standby` whose device has connected to this node during that epoch."""
 
 
 class DialBacksExpected(Struct, frozen=True):

@@ -62,7 +62,7 @@ class AuthorityChanged(Struct, frozen=True):
 
 
 class FactsChanged(Struct, frozen=True):
-    """Everything that is derived from a mesh's documents, in one message, so that receivers see changes atomically."""
+    """All state that is derived from a mesh's documents, in one message, so that receivers see changes atomically."""
 
     mesh: str
     facts: MeshFacts
@@ -162,7 +162,7 @@ class Published(Struct, frozen=True):
 
 
 class MayAdmit(Struct, frozen=True):
-    """From now on this node may admit others. `credential` is the hash of its own certificate."""
+    """From now on this node may admit others. `credential` is the hash of the document that admitted it."""
 
     mesh: str
     credential: bytes

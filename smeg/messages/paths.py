@@ -21,7 +21,7 @@ class TunnelsPolled(Struct, frozen=True):
 
     mesh: str
     silent: Mapping[NodeKey, Silence]
-    """Members that do not answer without a relay."""
+    """Members whose direct (unrelayed) tunnel does not answer."""
     direct_works: frozenset[NodeKey] = frozenset()
     """Members with a negotiated direct path that a handshake or an answered probe has confirmed."""
     own_endpoints: tuple[Endpoint, ...] = ()
@@ -102,7 +102,7 @@ class PathsChanged(Struct, frozen=True):
 
 
 class PathStates(Struct, frozen=True):
-    """The state of the path to each member, without those that are in the initial state."""
+    """The state of the path to each member, except the members on a working default path."""
 
     mesh: str
     states: Mapping[NodeKey, PathState]

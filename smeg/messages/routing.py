@@ -21,7 +21,7 @@ class RoutesChanged(Struct, frozen=True):
     mesh: str
     routes: tuple[Route, ...]
     own_routes: tuple[Route, ...] = ()
-    """The routes for packets from this node's own address in the mesh, if these take another route."""
+    """The routes for packets from this node's own address in the mesh, where they differ from `routes`."""
     ipv4: tuple[Route, ...] = ()
     """The routes to IPv4 networks, as IPv4-mapped IPv6 prefixes."""
     address: IPv4Interface | None = None
@@ -87,7 +87,8 @@ class NetworksLost(Struct, frozen=True):
 
 
 class ExitDegraded(Struct, frozen=True):
-    """Whether this exit node fails its users, who then prefer other exit nodes. `source` is the reporting actor."""
+    """Whether this exit node is unhealthy, so that its users prefer other exit nodes. `source` is the reporting
+    actor."""
 
     source: str
     reason: str

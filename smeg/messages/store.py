@@ -55,7 +55,7 @@ class ForgetMesh(Struct, frozen=True):
 
     mesh: str
     ended: EndedMesh | None = None
-    """Why the mesh has ended, for `status`. None if this node has left it, or has never got into it."""
+    """Why the mesh has ended, for `status`. None if this node has left it, or its join has failed."""
 
 
 class SetStateAside(Struct, frozen=True):

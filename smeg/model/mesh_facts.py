@@ -21,7 +21,7 @@ from smeg.model.devices.device_list import Listing
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.membership.annex_table import Annexes, AnnexTable, labelled
 from smeg.model.membership.members import Members
-from smeg.model.routes.shares import Share, first_sites, held_range, holders, is_ipv4_wanted, shares
+from smeg.model.routes.shares import Share, allowed_shares, first_sites, held_range, is_ipv4_wanted, range_holders
 from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.merged_state import NO_CLOCK
@@ -29,7 +29,7 @@ from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.replacing import replace
 
 
-class _LatestNumbers(Struct):
+class _HostNumberCache(Struct):
     """A cache that successive `MeshFacts` share. The result of `HostNumbers.after` does not depend on its starting
     point, so races between threads are harmless."""
 
@@ -37,7 +37,7 @@ class _LatestNumbers(Struct):
 
 
 class MeshFacts(Struct, frozen=True, eq=False, dict=True):
-    """A successor from `replace` shares the unchanged fields, and holds no reference to this object."""
+    """A snapshot of a mesh's state. A successor from `replace` shares the unchanged fields, and not the caches."""
 
     settings: SettingsInForce
     members: Members
@@ -46,7 +46,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     """This includes the annexes of nodes that are not members now."""
     wall: int
     """The time by which expiries are judged, in seconds since 1970."""
-    _latest: _LatestNumbers = field(default_factory=_LatestNumbers)
+    _number_cache: _HostNumberCache = field(default_factory=_HostNumberCache)
 
     @classmethod
     def without_documents(cls, mesh: str) -> MeshFacts:
@@ -64,13 +64,13 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def has_ipv4_for_all(self) -> bool:
-        """Otherwise only exit nodes and their users have an IPv4 address."""
+        """Whether all members have an IPv4 address. Otherwise only exit nodes and their users do."""
         return self.settings.ipv4.for_all or is_ipv4_wanted(self.members, self.annexes)
 
     @cached_property
     def numbers(self) -> HostNumbers:
         """The host numbers (offsets in `network`) that nodes have published."""
-        numbers = self._latest.numbers = self._latest.numbers.after(self.members, self.annexes)
+        numbers = self._number_cache.numbers = self._number_cache.numbers.after(self.members, self.annexes)
         return numbers
 
     @property
@@ -84,18 +84,18 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def shares(self) -> Mapping[NodeKey, tuple[Share, ...]]:
         """The IPv4 subnets that each member shares, as far as its certificate allows them."""
-        return shares(self.members, self.annexes)
+        return allowed_shares(self.members, self.annexes)
 
     def sites_of(self, host: NodeKey | SubnetHost) -> list[str]:
-        """The site (named location) of a machine in a shared subnet, or the sites at which a member shares subnets."""
+        """The site (named location) of a host in a shared subnet, or the sites at which a member shares subnets."""
         return [host.site] if isinstance(host, SubnetHost) else [each.site for each in self.shares.get(host, ())]
 
     @cached_property
     def ranges(self) -> Mapping[Share, IPv4Network]:
-        """The mapped subnet (1:1 NAT) of each of the `shares`, unless it has none or has lost it to another site."""
-        held = holders(self.shares)
+        """The mapped subnet (1:1 NAT) of each shared subnet, unless it has none or has lost it to another site."""
+        holders = range_holders(self.shares)
         all_shares = (share for of_member in self.shares.values() for share in of_member)
-        return {share: found for share in all_shares if (found := held_range(self.network, share, held))}
+        return {share: found for share in all_shares if (found := held_range(self.network, share, holders))}
 
     @cached_property
     def sites(self) -> Sites:
@@ -137,16 +137,22 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def validity(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
-        listed, evicting = (labelled(self.annexes, each.LABEL).items() for each in (device_list, evictions))
+        device_lists, eviction_annexes = (
+            labelled(self.annexes, each.LABEL).items() for each in (device_list, evictions)
+        )
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
         expiries = [
-            *(client.expires for _, annex in listed for client in device_list.read_body(annex.body)),
-            *(evictions.read_evictions(self.mesh, annex.body)[1] for node, annex in evicting if node in self.members),
+            *(device.expires for _, annex in device_lists for device in device_list.read_body(annex.body)),
+            *(
+                evictions.read_evictions(self.mesh, annex.body)[1]
+                for node, annex in eviction_annexes
+                if node in self.members
+            ),
             *(former.until for former in former_keys if former is not None),
         ]
         past = (each for each in expiries if each <= self.wall)
-        coming = (each for each in expiries if self.wall < each < device_list.NEVER)
-        return max(past, default=-inf), min(coming, default=inf)
+        future = (each for each in expiries if self.wall < each < device_list.NEVER)
+        return max(past, default=-inf), min(future, default=inf)
 
     def is_valid_at(self, wall: int) -> bool:
         return self.validity[0] <= wall < self.validity[1]

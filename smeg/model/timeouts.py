@@ -41,7 +41,7 @@ MAX_TIMEOUT = 12.0
 MAX_LAG = 30.0
 """The longest lag that is reported or believed."""
 MAX_SINGLE_DELAY = 8.0
-"""The most that a single past delay counts. This lag gives a node `MAX_TIMEOUT`."""
+"""The cap on the lag from a single past delay. This lag results in `MAX_TIMEOUT`."""
 REPEATED_LAG_FACTOR = 3.0
 TIMEOUT_PER_LAG = 1.5
 QUEUES_PER_ANSWER = 4
@@ -54,7 +54,7 @@ MAX_PEER_LAG = 4.0
 DIRECT_PATH_DELAY_PER_LAG = 4
 KEY_DELAY_PER_LAG = 15
 """At most a minute, so that the key is still in time for the tunnel's second handshake."""
-CLIENT_PAUSE_SHARE = 1 / 3
+CLIENT_PAUSE_FRACTION = 1 / 3
 MAX_CLIENT_PAUSE = 5.0
 MAX_HANDSHAKE_FACTOR = 4
 """The highest `handshake_factor`."""
@@ -67,7 +67,7 @@ any release pings it only when a heartbeat is really missing."""
 
 NEWCOMER_GRACE = 10.0
 ORPHAN_GRACE = 6.0
-"""For a client that has lost both of its peers. It notices that late if their heartbeats were rare."""
+"""The grace period of a client that has lost both peers. It notices that late if their heartbeats were rare."""
 ARRIVAL_GRACE = 5.0
 MAX_START_GRACE = 120.0
 
@@ -78,12 +78,12 @@ def reported_lag(longest: float, second_longest: float, present: float) -> float
 
 
 def member_timeout(shortest: float, lag: float, rtt: float = 0.0) -> float:
-    """Pings begin at half of the timeout, so the RTT has to fit into the other half."""
+    """A member's heartbeat timeout. Pings begin at half of it, so the RTT has to fit into the other half."""
     return min(MAX_TIMEOUT, max(shortest, TIMEOUT_PER_LAG * lag) + 2 * rtt)
 
 
 def heartbeat_turns(clients: int) -> int:
-    """Each client gets one in so many of its peer's heartbeats."""
+    """The n for a peer with this many clients to send each client only every n-th heartbeat."""
     return min(MAX_TURNS, 1 + clients // CLIENTS_PER_TURN)
 
 
@@ -98,7 +98,7 @@ def measured_lag(announced: float) -> float:
 
 
 def prune_delay(grace: float, lag: float) -> float:
-    """The time after a member's third missed epoch. `lag` is the longest of this node and the monitored members."""
+    """The wait after a member's third missed epoch. `lag` is the maximum over this node and its monitored members."""
     return grace + QUEUES_PER_ANSWER * lag if lag else 0.0
 
 
@@ -111,7 +111,7 @@ def relay_move_delay(lag: float) -> float:
 
 
 def client_ping_pause(silence: float) -> float:
-    return min(CLIENT_PAUSE_SHARE * silence, MAX_CLIENT_PAUSE)
+    return min(CLIENT_PAUSE_FRACTION * silence, MAX_CLIENT_PAUSE)
 
 
 def handshake_factor(last_factor: int) -> int:
@@ -122,11 +122,11 @@ def handshake_factor(last_factor: int) -> int:
 class GracePeriods:
     """The time at which the timeout of a member begins, unless its first heartbeat comes earlier.
 
-    - A member that has to find its observers gets `NEWCOMER_GRACE`. A new member has not measured its lag yet. So
-      it gets the longest lag of the others on top, and its timeout assumes that lag meanwhile.
-    - After this node's start, all members do. Thousands of clients need longer to connect, so each client that arrives
-      gives the others `ARRIVAL_GRACE` more, until `MAX_START_GRACE` after the start. That does not hold for the members
-      that were pruned before the start. `pruned_before` has their key prefixes.
+    - A member that has to find its observers gets `NEWCOMER_GRACE`. A new member has not measured its lag yet, so the
+      longest lag of the others is added to its grace period, and assumed for its timeout meanwhile.
+    - After this node's start, all members get `NEWCOMER_GRACE`. Thousands of clients need longer to connect, so each
+      first heartbeat extends the period by `ARRIVAL_GRACE`, until `MAX_START_GRACE` after the start. Members that were
+      pruned before the start (`pruned_before`, by key prefix) get no such period.
     """
 
     def __init__(self, shortest_timeout: float, pruned_before: Container[bytes]) -> None:
@@ -135,12 +135,12 @@ class GracePeriods:
         self._until: dict[NodeKey, float] = {}
         self._lags: dict[NodeKey, float] = {}
         self.for_all_until = 0.0
-        self._arrivals_end_at = -inf
+        self._extensions_end_at = -inf
 
     def start(self, is_peer: bool, now: float) -> None:
-        """A client waits less: it suspects nobody, and only looks for other peers."""
+        """Begin the grace period for all members. A client's is shorter: it suspects nobody, and only changes peers."""
         self.for_all_until = now + (NEWCOMER_GRACE if is_peer else self._shortest_timeout)
-        self._arrivals_end_at = now + MAX_START_GRACE if is_peer else -inf
+        self._extensions_end_at = now + MAX_START_GRACE if is_peer else -inf
 
     def grant(self, keys: Iterable[NodeKey], now: float, lag: float = 0.0) -> None:
         self._until = {key: until for key, until in self._until.items() if until > now}
@@ -151,8 +151,8 @@ class GracePeriods:
         return self._lags[key] if now < self._until.get(key, now) else 0.0
 
     def arrived(self, key: NodeKey, now: float) -> None:
-        """The first heartbeat of this member has come."""
-        if key not in self._until and now < min(self.for_all_until + self._shortest_timeout, self._arrivals_end_at):
+        """Record a member's first heartbeat, which may extend the grace period for all."""
+        if key not in self._until and now < min(self.for_all_until + self._shortest_timeout, self._extensions_end_at):
             self.for_all_until = max(self.for_all_until, now + ARRIVAL_GRACE)
 
     def ends_at(self, key: NodeKey, now: float, *, is_orphan: bool = False) -> float:
@@ -169,25 +169,25 @@ class TimeoutMargin(Generic[Key]):
     """
 
     def __init__(self) -> None:
-        self._slow: Mapping[Key, RoundTrip] = {}
-        self._least = UNKNOWN_RTT
+        self._slow_rtts: Mapping[Key, RoundTrip] = {}
+        self._default_rtt = UNKNOWN_RTT
         self._peer_lag = 0.0
 
     def set_rtts(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:
         """`slow` has the RTTs of slow links, by key. `least` counts for all other members. It is zero
         unless every measured link is slow, which means that this node's own link is."""
-        self._slow = slow
-        self._least = least
+        self._slow_rtts = slow
+        self._default_rtt = least
 
     def set_peer_lag(self, seconds: float) -> None:
         self._peer_lag = min(seconds, MAX_PEER_LAG)
 
     def of(self, key: Key) -> float:
         """Seconds of additional time for the member with this key."""
-        return self._slow.get(key, self._least).response_time
+        return self._slow_rtts.get(key, self._default_rtt).response_time
 
     def through_peers(self, key: Key) -> float:
-        """The same for a response that the daemons of peers have to forward."""
+        """Like `of`, for a response that the daemons of peers have to forward."""
         return self.of(key) + self._peer_lag
 
     @property
@@ -203,4 +203,4 @@ class TimeoutMargin(Generic[Key]):
     @property
     def least(self) -> float:
         """Seconds of additional time if any member may answer."""
-        return self._least.response_time
+        return self._default_rtt.response_time

@@ -16,26 +16,26 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 KEPT_STEPS = 32
-"""How many changes a map remembers."""
+"""The length of the change log."""
 
 
-class _Step(Struct, Generic[K], frozen=True, eq=False):
-    """One change. Two maps that remember the same object descend from the same map."""
+class _LogEntry(Struct, Generic[K], frozen=True, eq=False):
+    """One change, compared by identity. Two maps whose logs share an entry have a common ancestor."""
 
     keys: tuple[K, ...]
 
 
 class TrackedMap(Mapping[K, V]):
-    """The order of the keys differs from process to process. No value may be None."""
+    """An immutable map. The order of the keys differs from process to process. No value may be None."""
 
     def __init__(self, entries: Mapping[K, V] | None = None) -> None:
         self.table: Map[K, V] = Map(entries or ())
         """The underlying map, for faster lookups."""
-        self._steps: tuple[_Step[K], ...] = (_Step(()),)
+        self._log: tuple[_LogEntry[K], ...] = (_LogEntry(()),)
 
     @classmethod
     def of(cls, entries: Mapping[K, V]) -> TrackedMap[K, V]:
-        """The same object if it is tracked already."""
+        """Convert a mapping. A `TrackedMap` is returned as it is."""
         return entries if isinstance(entries, TrackedMap) else cls(entries)
 
     def change(self, changed: Mapping[K, V | None]) -> Self:
@@ -53,19 +53,19 @@ class TrackedMap(Mapping[K, V]):
                 table[key] = value
         result = type(self)()
         result.table = table.finish()
-        result._steps = (*self._steps[1 - KEPT_STEPS :], _Step(keys))
+        result._log = (*self._log[1 - KEPT_STEPS :], _LogEntry(keys))
         return result
 
     def keys_touched_since(self, other: TrackedMap[K, V]) -> set[K] | None:
-        """The keys that either map has changed since their common ancestor. None if they remember none."""
-        if set(self._steps).isdisjoint(other._steps):
+        """The keys that either map has changed since their common ancestor. None if the logs share no entry."""
+        if set(self._log).isdisjoint(other._log):
             return None
         touched: set[K] = set()
-        for steps, others in ((self._steps, other._steps), (other._steps, self._steps)):
-            for step in reversed(steps):
-                if step in others:
+        for log, other_log in ((self._log, other._log), (other._log, self._log)):
+            for entry in reversed(log):
+                if entry in other_log:
                     break
-                touched.update(step.keys)
+                touched.update(entry.keys)
         return touched
 
     def __getitem__(self, key: K) -> V:

@@ -31,7 +31,7 @@ from smeg.errors import Problem, RemoteError
 from smeg.model.addressing.ipv4 import mapped, unmapped
 from smeg.model.routes.load_balancing import DEFAULT, part_of
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.shares import reached
+from smeg.model.routes.shares import routable_shares
 from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
 from smeg.routing.advertisement_labels import advertised, read_advertisement
 from smeg.routing.own_offers import LOOP, NO_EXIT, UplinkHealth
@@ -242,7 +242,9 @@ class RoutingTable(Scheduled):
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
-        routed.update_ipv4(reached(self._policy.shares, self._health.lost), self._policy.ipv4, self._wall(), now)
+        routed.update_ipv4(
+            routable_shares(self._policy.shares, self._health.lost), self._policy.ipv4, self._wall(), now
+        )
         policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._mesh_prefixes, self._grant, self._wall(), now)

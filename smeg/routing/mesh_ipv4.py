@@ -193,7 +193,7 @@ class MeshIpv4:
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: listed for node, listed in shared.items() if node != self._own}
         # The order matters: if the routers of one site have several ranges, all of them take the first.
-        return kept, {**shares.holders({**others, self._own: held}), **shares.holders(others), **kept}
+        return kept, {**shares.range_holders({**others, self._own: held}), **shares.range_holders(others), **kept}
 
     def _defend_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
         """Resolve any conflict over the range of one of this node's shares. Returns whether this node keeps it."""
@@ -206,12 +206,12 @@ class MeshIpv4:
         }
         claim = range_claim(share.range)
         # Another router of this site may hold the range for both.
-        if not competitors or shares.holders({**shared, self._own: ()})[share.range] == share.location:
+        if not competitors or shares.range_holders({**shared, self._own: ()})[share.range] == share.location:
             return self._claims.try_keep(Conflict(claim, (), None), members, annexes, now)
         if all(each.range != share.range for each in shared.get(self._own, ())):
             # The others do not know the range of a withheld share, so it is lost as soon as another takes it.
             return False
-        winner = shares.holders({**shared, self._own: self._with_ages((share,), shared)})[share.range]
+        winner = shares.range_holders({**shared, self._own: self._with_ages((share,), shared)})[share.range]
         holder = min((node for node, location in competitors.items() if location == winner), default=None)
         mapped = shares.range_of(self._network, share)
         loss = problems.range_lost(share.network, mapped, members[holder or min(competitors)].record.name)

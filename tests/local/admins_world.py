@@ -11,7 +11,7 @@ from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind
 from scenarios.simulated.simulation import Host, World
-from smeg.documents.signed_settings import Setting, highest_versions, versions
+from smeg.documents.signed_settings import Setting, complete_versions, highest_versions
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.model.settings import tags
 from smeg.model.settings.tag_merging import read_tags
@@ -83,7 +83,7 @@ class Member(Host):
         return {tag for each in highest for tag in read_tags(each.value, entrance) or ()}
 
     def versions(self, name: str) -> list[Setting]:
-        return versions(self.dashboard.find(MESH).facts.settings.documents.values()).get(name, [])
+        return complete_versions(self.dashboard.find(MESH).facts.settings.documents.values()).get(name, [])
 
     def told(self, kind: str = "problems") -> dict[str, str]:
         """The messages of `status` about conflicts, by code."""

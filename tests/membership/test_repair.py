@@ -86,8 +86,8 @@ def test_after_it_both_know_what_either_knew(left: dict[int, int], right: dict[i
 @given(COUNTERS, COUNTERS)
 def test_keys_that_begin_alike_hide_nobody(left: dict[int, int], right: dict[int, int]) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(repair, "_KEY_PREFIX", 0)
-        patch.setattr(repair, "_ENTRY", DIGEST_BYTES)
+        patch.setattr(repair, "_PREFIX_BYTES", 0)
+        patch.setattr(repair, "_ENTRY_BYTES", DIGEST_BYTES)
         one, other = knowing(left), knowing(right)
         for _ in range(3):
             converse(one, other)

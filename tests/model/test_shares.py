@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.model.routes.shares import FIRST_RANGE, Share, body, holders, range_of, read_body, routes, with_ranges
+from smeg.model.routes.shares import FIRST_RANGE, Share, body, range_holders, range_of, read_body, routes, with_ranges
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK
 
@@ -29,7 +29,7 @@ def settled(
     """The networks and ranges that the nodes publish after each has heard the others three times."""
     for _ in range(3):
         for node in reversed(sorted(wanted)):
-            published = {**published, node: with_ranges(wanted[node], holders(published))}
+            published = {**published, node: with_ranges(wanted[node], range_holders(published))}
     return published
 
 
@@ -63,7 +63,7 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
     assert shared == {one: (oslo,), other: (bern,)}
     assert read_body(body([oslo])) == (oslo,)
     assert routes(MESH, own, shared, lambda node: True, {}) == {chosen: one, wide: other}
-    assert with_ranges([replace(oslo, range=0)], holders(shared)) == (replace(oslo, range=0),)
+    assert with_ranges([replace(oslo, range=0)], range_holders(shared)) == (replace(oslo, range=0),)
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,7 @@ class Competitors(Meshes):
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch) -> Competitors:
     """All keys draw the same numbers, beginning with 7."""
-    monkeypatch.setattr(ipv4, "_draw", lambda _, attempt: 7 + attempt)
+    monkeypatch.setattr(ipv4, "_hashed_number", lambda _, attempt: 7 + attempt)
     return Competitors()
 
 

@@ -57,7 +57,7 @@ class Mesh(Meshes):
 
 @pytest.fixture(autouse=True)
 def _all_keys_draw_7_and_then_the_next_numbers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ipv4, "_draw", lambda _, attempt: 7 + attempt)
+    monkeypatch.setattr(ipv4, "_hashed_number", lambda _, attempt: 7 + attempt)
 
 
 @pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 100))])
@@ -128,7 +128,7 @@ def test_a_node_that_may_be_listed_again_keeps_its_address(state: str) -> None:
     absent = {
         "quarantined": {"quarantined": {holder.key: everybody[holder.key]}},
         "expired": {"expired": frozenset({holder.key})},
-        "offline": {"unabridged": everybody},
+        "offline": {"all_members": everybody},
     }
     world.choose(chooser, 8)
     changed = facts_changed(world.id, everybody.change({holder.key: None}), world.annexes[world.id], **absent[state])

@@ -98,7 +98,7 @@ class DnsRecordCommands:
         if not known:
             message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
-        return self._sign_entry(min(known, key=lambda each: each.name is None).key, None)
+        return self._sign_entry(min(known, key=lambda each: each.record is None).key, None)
 
     def _finder(self, arguments: TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
@@ -152,7 +152,7 @@ class DnsRecordCommands:
             refused=[],
             servers=[],
             warnings=[],
-            changed=before is None or before.name != record or key in merged.lost,
+            changed=before is None or before.record != record or key in merged.lost,
         )
         if not response["changed"]:
             return Change(response=response)
@@ -164,7 +164,7 @@ class DnsRecordCommands:
             writes = {**merged.writes, key: RecordWrite(key, record, (admin, number), at)}
             packed = pack(writes)
             if len(packed) > MAX_VALUE_BYTES:
-                packed = pack({other: each for other, each in writes.items() if each.name is not None})
+                packed = pack({other: each for other, each in writes.items() if each.record is not None})
             if len(packed) > MAX_VALUE_BYTES:
                 raise _too_many(f"the DNS records would take more than {MAX_VALUE_BYTES} bytes")
             return packed

@@ -31,7 +31,7 @@ class HostNumbers:
         """The members with an IPv4 address, and their numbers after conflict resolution."""
 
     def after(self, members: Members, annexes: Annexes) -> HostNumbers:
-        """The numbers of another snapshot."""
+        """Derive the host numbers for these members and annexes incrementally. This object does not change."""
         successor = copy(self)
         successor._update(members, annexes)
         return successor
@@ -48,8 +48,8 @@ class HostNumbers:
         for node in authors:
             self._set_number(node, published.get(node, 0))
         changed |= self._contested
-        wanted = {node: self._published[node] for node in changed if node in self._published}
-        self.kept = self.kept.change({**dict.fromkeys(changed), **ipv4.resolve_numbers(wanted, members, annexes)})
+        to_resolve = {node: self._published[node] for node in changed if node in self._published}
+        self.kept = self.kept.change({**dict.fromkeys(changed), **ipv4.resolve_numbers(to_resolve, members, annexes)})
 
     def _set_number(self, node: NodeKey, number: int) -> None:
         """Update the indexes. The number 0 means that the node has none."""

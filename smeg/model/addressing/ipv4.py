@@ -39,10 +39,10 @@ SETTING = "ipv4"
 NONE = "none"
 MESH_LENGTH = 16
 """The prefix length of a mesh's network."""
-_NUMBERS = 1 << 15
+_HOST_NUMBERS = 1 << 15
 _DRAWS = 64
 """Pseudo-random numbers that a member tries before it searches linearly."""
-_STATIC_CLIENTS = (1 << 14) - 2
+_DEVICE_ADDRESSES = (1 << 14) - 2
 """Addresses for devices, without the first and the last one of their network."""
 
 
@@ -52,18 +52,18 @@ class MeshNetwork(Struct, frozen=True):
     """Whether all members have an address there, even if nobody shares a network or uses an exit."""
 
 
-def read_network(mesh: str, chosen: Setting | None) -> MeshNetwork:
-    """The mesh's network. `chosen` is the winning version of `SETTING`, if any."""
-    if chosen is not None:
+def read_network(mesh: str, setting: Setting | None) -> MeshNetwork:
+    """The mesh's network. `setting` is the winning version of `SETTING`, if any."""
+    if setting is not None:
         with suppress(ValueError):
-            return MeshNetwork(parse_mesh_network(chosen.value.decode()), for_all=True)
+            return MeshNetwork(parse_mesh_network(setting.value.decode()), for_all=True)
     return MeshNetwork(derived_network(mesh))
 
 
 def derived_network(mesh: str) -> IPv4Network:
     """The network that a mesh has unless an admin chooses another one. `MeshFacts.network` is the one in use."""
-    second = blake2b(mesh.encode(), digest_size=1, person=b"smeg-ipv4-net").digest()
-    return IPv4Network((bytes((10, *second, 0, 0)), MESH_LENGTH))
+    second_octet = blake2b(mesh.encode(), digest_size=1, person=b"smeg-ipv4-net").digest()
+    return IPv4Network((bytes((10, *second_octet, 0, 0)), MESH_LENGTH))
 
 
 def parse_mesh_network(text: str) -> IPv4Network:
@@ -90,7 +90,7 @@ def is_private(network: IPv4Network) -> bool:
 
 def exported_device_network(mesh: str) -> IPv4Network:
     """The network for devices from `export --static`: the last quarter of the derived network, even if an admin has set
-    another. Their peer NATs these addresses, so no other node sees them. Other devices: `devices/numbers.py`."""
+    another. Their peer NATs these addresses. `devices/numbers.py` allocates those of all other devices."""
     return last_quarter(derived_network(mesh))
 
 
@@ -100,14 +100,14 @@ def last_quarter(network: IPv4Network) -> IPv4Network:
 
 def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
     drawn = int.from_bytes(blake2b(wireguard, digest_size=4, person=b"smeg-ipv4-phone").digest(), "big")
-    return exported_device_network(mesh)[1 + drawn % _STATIC_CLIENTS]
+    return exported_device_network(mesh)[1 + drawn % _DEVICE_ADDRESSES]
 
 
 def resolve_numbers(
-    wanted: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
+    published: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> dict[NodeKey, int]:
-    """The host numbers of members after conflict resolution. `wanted` is the result of `published_numbers`."""
-    found = {node: wanted[node] for node in sorted(filter(members.__contains__, wanted))}
+    """The host numbers of members after conflict resolution. `published` is the result of `published_numbers`."""
+    found = {node: published[node] for node in sorted(filter(members.__contains__, published))}
     if len(set(found.values())) == len(found):
         return found
     by_number: dict[int, NodeKey] = {}
@@ -126,7 +126,11 @@ def resolve_numbers(
 
 def published_numbers(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
     """The numbers that nodes have published, including non-members and the losers of conflicts."""
-    return {node: number for node, own in annexes.items() if LABEL in own and (number := _read(own[LABEL].body))}
+    return {
+        node: number
+        for node, of_node in annexes.items()
+        if LABEL in of_node and (number := _read_number(of_node[LABEL].body))
+    }
 
 
 def body(number: int) -> bytes:
@@ -134,28 +138,28 @@ def body(number: int) -> bytes:
     return str(number).encode()
 
 
-def choose_number(node: NodeKey, held: int, taken: Collection[int]) -> int:
-    """Choose a member's host number: `held`, its previous one, or else the first free one of a sequence derived from
+def choose_number(node: NodeKey, previous: int, taken: Collection[int]) -> int:
+    """Choose a member's host number: its `previous` one, or else the first free one of a sequence derived from
     its key. `taken` are the numbers of other members. 0 if all are taken."""
-    if held and held not in taken:
-        return held
-    if (first := _draw(node, 0)) and first not in taken:
+    if previous and previous not in taken:
+        return previous
+    if (first := _hashed_number(node, 0)) and first not in taken:
         return first
-    drawn = (_draw(node, attempt) for attempt in range(1, _DRAWS))
-    in_order = ((first + step) % _NUMBERS for step in range(_NUMBERS))
+    drawn = (_hashed_number(node, attempt) for attempt in range(1, _DRAWS))
+    in_order = ((first + step) % _HOST_NUMBERS for step in range(_HOST_NUMBERS))
     unavailable = {0, *taken}
     return next((number for number in chain(drawn, in_order) if number not in unavailable), 0)
 
 
 def number_of(address: IPv4Address) -> int:
-    """The last two octets of an address in any network. 0 if no member can have them."""
+    """The host number of an address: its last two octets. 0 if they are outside the members' half of a /16."""
     number = int(address) & 0xFFFF
-    return number if number < _NUMBERS else 0
+    return number if number < _HOST_NUMBERS else 0
 
 
-def _draw(node: NodeKey, attempt: int) -> int:
+def _hashed_number(node: NodeKey, attempt: int) -> int:
     drawn = blake2b(node, digest_size=2, salt=attempt.to_bytes(4, "big"), person=b"smeg-ipv4").digest()
-    return int.from_bytes(drawn, "big") % _NUMBERS
+    return int.from_bytes(drawn, "big") % _HOST_NUMBERS
 
 
 def mapped(network: IPv4Network) -> IPv6Network:
@@ -163,12 +167,12 @@ def mapped(network: IPv4Network) -> IPv6Network:
 
 
 def mapped_host(address: int) -> IPv6Network:
-    """Like `mapped`, for a single address as a number. It is quick enough for thousands."""
+    """Like `mapped`, but faster, for a single address as an integer."""
     return prefix(_FIRST_MAPPED + address, 128)
 
 
 def read(text: str) -> IPv6Network:
-    """A prefix of either family; those of IPv4 are mapped. Raises `ValueError`."""
+    """Parse a prefix of either family, and convert IPv4 to IPv4-mapped IPv6. Raises `ValueError`."""
     found = parse_unmapped(text)
     return found if isinstance(found, IPv6Network) else mapped(found)
 
@@ -188,8 +192,8 @@ def unmapped(network: IPv6Network) -> IPv4Network | IPv6Network:
     return IPv4Network((packed[12:], network.prefixlen - 96))
 
 
-@reads_bytes(LABEL, otherwise=0, cached=_NUMBERS)
-def _read(text: bytes) -> int:
+@reads_bytes(LABEL, otherwise=0, cached=_HOST_NUMBERS)
+def _read_number(text: bytes) -> int:
     """The number in the body of an annex; 0 if there is none."""
     number = int(text) if text.isdigit() and len(text) <= 5 else 0
-    return number if number < _NUMBERS else 0
+    return number if number < _HOST_NUMBERS else 0

@@ -1,9 +1,9 @@
 """Breaks the tie when two members publish the same IPv4 host number, or the same mapped subnet (`range`).
 
 During such a conflict, each member publishes in an annex for how many seconds it has held its *claim*. These are
-durations, so no two clocks are compared. The longer one wins, then the lower key. Release 1.2 compares only keys. While
-any member runs it, all members do the same, and the durations only tell the two claimants which of them must yield
-(`smeg/routing/claims.py`).
+durations, so no two clocks are compared. The longer duration wins, then the lower key. Release 1.2 compares only keys.
+While any member runs it, all members do the same, and the durations only tell the two claimants which of them must
+yield (`smeg/routing/claims.py`).
 
 A member also records in this annex when it took a number that its user chose, and reads that back after a restart.
 """
@@ -30,8 +30,8 @@ def number_claim(number: int) -> str:
     return f"number {number}"
 
 
-def range_claim(part: int | IPv4Network) -> str:
-    return f"range {part}"
+def range_claim(mapped_subnet: int | IPv4Network) -> str:
+    return f"range {mapped_subnet}"
 
 
 def start_of(claim: str) -> str:
@@ -44,9 +44,9 @@ def body(seconds: Mapping[str, int]) -> bytes:
     return orjson.dumps(seconds, option=orjson.OPT_SORT_KEYS) if seconds else b""
 
 
-def held_for(own: Mapping[str, Annex], claim: str) -> int:
+def held_for(annexes: Mapping[str, Annex], claim: str) -> int:
     """The seconds that the annexes of a member state for a claim; 0 if they state none."""
-    return _read(own[LABEL].body).get(claim, 0) if LABEL in own else 0
+    return _read(annexes[LABEL].body).get(claim, 0) if LABEL in annexes else 0
 
 
 @reads_json(LABEL, dict[str, int], otherwise={})

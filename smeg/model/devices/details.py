@@ -26,11 +26,11 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     wireguard: bytes
     """The key of the device. Details of an earlier device with the same name are ignored."""
     ipv4: str = ""
-    """The IPv4 address in its file (`numbers.py`)."""
+    """The IPv4 address in its config file, allocated by `numbers.py`."""
     added: int = 0
     """When its peer chose that address, in seconds since 1970."""
     exit: bool = False
-    """Whether its file sends all traffic to the peer."""
+    """Whether it uses the peer as an exit node."""
     spare: bytes = b""
     """The node key of the backup peer, if any."""
     spare_wireguard: bytes = b""
@@ -41,8 +41,8 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     disabled: bool = False
     """A disabled device keeps its name and its addresses, but no peer has a tunnel for it."""
     withheld_spare: bytes = b""
-    """While the device is disabled, `spare_wireguard` is empty and its value is kept here. So the backup peer drops the
-    device even if it runs release 1.3, which does not know `disabled`."""
+    """Holds `spare_wireguard` while the device is disabled and that field is empty. The empty field makes a backup peer
+    drop the device even under release 1.3, which does not know `disabled`."""
     typed_name: str = ""
     """The name as the user wrote it, if that differs from its DNS label."""
 
@@ -67,9 +67,9 @@ def body(details: DeviceDetails) -> bytes:
 
 @reads_json(LABEL_PREFIX, DeviceDetails, otherwise=None, cached=4096)
 def read_body(details: DeviceDetails) -> DeviceDetails | None:
-    """The inverse of `body`. None if a text has control characters, because the texts are shown to users."""
+    """Parse an annex body. None if a field has control characters, because the fields are shown to users."""
     file = details.file or FileInputs()
     texts = (details.ipv4, file.domain, file.endpoint, file.spare_endpoint, file.spare_address, *file.networks)
     options = file.options or FileOptions()
-    typed = (details.typed_name, options.endpoint, *options.networks, *options.dns)
-    return details if all(text.isprintable() for text in (*texts, *typed)) else None
+    user_input = (details.typed_name, options.endpoint, *options.networks, *options.dns)
+    return details if all(text.isprintable() for text in (*texts, *user_input)) else None

@@ -1,9 +1,9 @@
 """Serialises the annex in which a peer lists its devices, and decides which listings are valid.
 
-A device (`Device`) is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that
-lists its key, or to a backup peer (`spare`). It is not a member, and does not gossip. Its address is derived from its
-key, so a peer cannot claim a member's address for it. A device is valid until it expires, an admin evicts it
-(`evictions.py`), or its primary peer removes it or stops being a member.
+A device is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that
+lists its key, or to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address is
+derived from its key, so a peer cannot claim a member's address for it. A device is valid until it expires, an admin
+evicts it (`evictions.py`), or its primary peer removes it or stops being a member. Every `wall` is Unix time.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Device(Struct, frozen=True):
 
     @property
     def display_name(self) -> str:
-        """The name as it was typed. The peer publishes that spelling, so it is trusted only for the letter case."""
+        """The name in the letter case that the user typed. Any other difference in `typed_name` is not trusted."""
         name, typed = readable(self.name), self.details.typed_name if self.details is not None else ""
         return typed if typed.lower() == name else name
 
@@ -87,7 +87,7 @@ Listing = tuple[NodeKey, Device]
 """A device with a peer that lists or serves it."""
 
 
-class _ClientFields(Struct):
+class _DeviceFields(Struct):
     name: str
     wireguard: str
     expires: int
@@ -96,35 +96,35 @@ class _ClientFields(Struct):
 
 def read_devices(value: object) -> tuple[Device, ...]:
     """Read a list of `Device.fields`. No two may have the same name or key. Raises `ValueError`."""
-    return _clients(msgspec.convert(value, list[_ClientFields]))
+    return _parse_devices(msgspec.convert(value, list[_DeviceFields]))
 
 
-def _clients(listed: list[_ClientFields]) -> tuple[Device, ...]:
+def _parse_devices(listed: list[_DeviceFields]) -> tuple[Device, ...]:
     if len(listed) > MAX_DEVICES_PER_PEER:
         raise ValueError(f"static clients are a list of at most {MAX_DEVICES_PER_PEER}")
-    clients = tuple(
+    devices = tuple(
         Device(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in listed
     )
-    if len({each.name for each in clients}) < len(clients) or len({each.wireguard for each in clients}) < len(clients):
+    if len({each.name for each in devices}) < len(devices) or len({each.wireguard for each in devices}) < len(devices):
         raise ValueError("two static clients have one name or one key")
-    return clients
+    return devices
 
 
-def body(clients: Iterable[Device]) -> bytes:
-    """The body of the annex. It has no details."""
-    return orjson.dumps([replace(client, details=None).fields() for client in clients])
+def body(devices: Iterable[Device]) -> bytes:
+    """The body of the annex with the list. The details go into separate annexes (`bodies`)."""
+    return orjson.dumps([replace(device, details=None).fields() for device in devices])
 
 
-def bodies(clients: Collection[Device]) -> dict[str, bytes]:
+def bodies(devices: Collection[Device]) -> dict[str, bytes]:
     """The bodies of all annexes for the devices of a peer, by label."""
-    details = {device_details.label(each.name): device_details.body(each.details) for each in clients if each.details}
-    return {**details, LABEL: body(clients)} if clients else {}
+    details = {device_details.label(each.name): device_details.body(each.details) for each in devices if each.details}
+    return {**details, LABEL: body(devices)} if devices else {}
 
 
-@reads_json(LABEL, list[_ClientFields], otherwise=(), cached=1024)
-def read_body(listed: list[_ClientFields]) -> tuple[Device, ...]:
+@reads_json(LABEL, list[_DeviceFields], otherwise=(), cached=1024)
+def read_body(listed: list[_DeviceFields]) -> tuple[Device, ...]:
     """The inverse of `body`."""
-    return _clients(listed)
+    return _parse_devices(listed)
 
 
 def by_address(
@@ -132,10 +132,10 @@ def by_address(
 ) -> dict[IPv6Address, Listing]:
     """The valid devices, each with the peer that serves it now. A device with a member's address is left out."""
     found: dict[IPv6Address, Listing] = {}
-    for wireguard, claims in listed.items():
-        address, held = overlay_address(mesh, wireguard), valid_listing(mesh, claims)
-        if held is not None and members.at(address) is None:
-            found[address] = _serving_peer(*held, members, annexes), held[1]
+    for wireguard, candidates in listed.items():
+        address, listing = overlay_address(mesh, wireguard), valid_listing(mesh, candidates)
+        if listing is not None and members.at(address) is None:
+            found[address] = _serving_peer(*listing, members, annexes), listing[1]
     return found
 
 
@@ -146,88 +146,92 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
         member = members.get(node)
         if member is None or member.role is not Role.PEER:
             continue
-        for client in published_devices(annexes[node]):
-            if client.expires > wall:
-                has_backup = client.details is not None and client.details.spare
-                listing = node, replace(client, primary_peer=node) if has_backup else client
-                found.setdefault(client.wireguard, []).append(listing)
+        for device in published_devices(annexes[node]):
+            if device.expires > wall:
+                has_backup = device.details is not None and device.details.spare
+                listing = node, replace(device, primary_peer=node) if has_backup else device
+                found.setdefault(device.wireguard, []).append(listing)
     return found
 
 
-def valid_listing(mesh: str, claims: Sequence[Listing]) -> Listing | None:
-    """The valid listing among those of one key. Of several, it is the only one with a proof of its peer (`proofs.py`),
-    or else none. If all are from `export --static`, the first one wins, as in release 1.2."""
-    if len(claims) == 1 or all(client.details is None for _, client in claims):
-        return claims[0]
+def valid_listing(mesh: str, candidates: Sequence[Listing]) -> Listing | None:
+    """Choose among the listings of one key: the only one with a proof of its peer (`proofs.py`), or else None. If all
+    are from `export --static`, which has no proofs, the first one wins, as in release 1.2."""
+    if len(candidates) == 1 or all(device.details is None for _, device in candidates):
+        return candidates[0]
     proven = [
-        (peer, client)
-        for peer, client in claims
-        if client.details is not None and is_proven(client.details.proof, client.wireguard, mesh, node_id(peer))
+        (peer, device)
+        for peer, device in candidates
+        if device.details is not None and is_proven(device.details.proof, device.wireguard, mesh, node_id(peer))
     ]
     return proven[0] if len(proven) == 1 else None
 
 
-def backup_peer_of(client: Device, members: Members) -> NodeKey | None:
+def backup_peer_of(device: Device, members: Members) -> NodeKey | None:
     """A device's backup peer, as long as it is a peer and has the WireGuard key in the device's config file."""
-    details = client.details
-    spare = members.get(NodeKey(details.spare)) if details is not None else None
-    if details is None or spare is None or spare.key == client.primary_peer:
+    details = device.details
+    backup = members.get(NodeKey(details.spare)) if details is not None else None
+    if details is None or backup is None or backup.key == device.primary_peer:
         return None
-    return spare.key if spare.role is Role.PEER and spare.certified.wireguard == details.spare_wireguard else None
+    return backup.key if backup.role is Role.PEER and backup.certified.wireguard == details.spare_wireguard else None
 
 
 def _serving_peer(
-    first: NodeKey, client: Device, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
+    primary: NodeKey, device: Device, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> NodeKey:
-    spare, key = backup_peer_of(client, members), client.wireguard
-    if spare is None or published_report(annexes, spare, key).epoch <= published_report(annexes, first, key).epoch:
-        return first
-    return spare
+    backup, key = backup_peer_of(device, members), device.wireguard
+    if backup is None or published_report(annexes, backup, key).epoch <= published_report(annexes, primary, key).epoch:
+        return primary
+    return backup
 
 
-def published_devices(own: Mapping[str, Annex]) -> tuple[Device, ...]:
+def published_devices(node_annexes: Mapping[str, Annex]) -> tuple[Device, ...]:
     """The devices in the annexes of one node, with their details."""
-    return tuple(_with_details(client, own) for client in read_body(own[LABEL].body)) if LABEL in own else ()
+    return (
+        tuple(_with_details(device, node_annexes) for device in read_body(node_annexes[LABEL].body))
+        if LABEL in node_annexes
+        else ()
+    )
 
 
 def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[Device]:
     """The devices that any node has published, valid or not."""
-    return [client for node in labelled(annexes, LABEL) for client in published_devices(annexes[node])]
+    return [device for node in labelled(annexes, LABEL) for device in published_devices(annexes[node])]
 
 
-def _with_details(client: Device, annexes: Mapping[str, Annex]) -> Device:
-    annex = annexes.get(device_details.label(client.name))
+def _with_details(device: Device, annexes: Mapping[str, Annex]) -> Device:
+    annex = annexes.get(device_details.label(device.name))
     details = None if annex is None else device_details.read_body(annex.body)
-    return replace(client, details=details if details and details.wireguard == client.wireguard else None)
+    return replace(device, details=details if details and details.wireguard == device.wireguard else None)
 
 
-def with_device(clients: tuple[Device, ...], name: str, wireguard: str, wall: int, expires: int) -> tuple[Device, ...]:
-    """The devices of this node with one more, which comes last. Raises `LocalError`."""
+def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: int, expires: int) -> tuple[Device, ...]:
+    """Append a device to this node's list, and drop the expired ones. Raises `LocalError`."""
     check_clock(wall)
-    clients = still_valid(clients, wall)
+    devices = still_valid(devices, wall)
     try:
-        client = Device(name, from_wireguard_text(wireguard), expires)
+        device = Device(name, from_wireguard_text(wireguard), expires)
     except ValueError as error:
         raise LocalError("bad-argument", f"cannot add the device: {error}", "choose another name") from error
-    if any(each.name == name for each in clients):
+    if any(each.name == name for each in devices):
         hint = f"choose another name, or run `smeg-cli device renew {name}` or `smeg-cli device remove {name}`"
         raise LocalError("name-taken", f"this node already has a device called {name}", hint)
-    if other := next((each for each in clients if each.wireguard == client.wireguard), None):
+    if other := next((each for each in devices if each.wireguard == device.wireguard), None):
         raise LocalError("key-taken", f"the device {other.name} has this key", "make another key")
-    if len(clients) >= MAX_DEVICES_PER_PEER:
+    if len(devices) >= MAX_DEVICES_PER_PEER:
         hint = "remove one with `smeg-cli device remove`"
         raise LocalError("too-many-static", f"a peer can have at most {MAX_DEVICES_PER_PEER} devices", hint)
-    return (*clients, client)
+    return (*devices, device)
 
 
-def without_device(clients: tuple[Device, ...], name: str) -> tuple[Device, ...]:
-    others = tuple(client for client in clients if client.name != name)
-    if others == clients:
-        known = ", ".join(client.name for client in clients) or "none"
+def without_device(devices: tuple[Device, ...], name: str) -> tuple[Device, ...]:
+    others = tuple(device for device in devices if device.name != name)
+    if others == devices:
+        known = ", ".join(device.name for device in devices) or "none"
         hint = f"devices of this node: {known}; an admin can evict those of other peers"
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
     return others
 
 
-def still_valid(clients: Iterable[Device], wall: int) -> tuple[Device, ...]:
-    return tuple(client for client in clients if client.expires > wall)
+def still_valid(devices: Iterable[Device], wall: int) -> tuple[Device, ...]:
+    return tuple(device for device in devices if device.expires > wall)

@@ -31,12 +31,12 @@ LABEL = "static-evicted"
 """The label of the annex."""
 MAX_EVICTED = 64
 """Keys in one annex."""
-_SIGNED = b"smegmesh/1/static-evicted\0"
+_SIGNATURE_DOMAIN = b"smegmesh/1/static-evicted\0"
 NOBODY: frozenset[bytes] = frozenset()
 PREFIX = "evicted-device:"
 """The prefix of the settings' names."""
-_SETTING = re.compile(PREFIX + "([0-9a-f]{64})")
-_VALUE = re.compile(r"evicted ([a-z0-9.-]{0,127})(?:: (.{1,200}))?")
+_SETTING_NAME = re.compile(PREFIX + "([0-9a-f]{64})")
+_SETTING_VALUE = re.compile(r"evicted ([a-z0-9.-]{0,127})(?:: (.{1,200}))?")
 
 
 def setting_name(wireguard: bytes) -> str:
@@ -46,18 +46,18 @@ def setting_name(wireguard: bytes) -> str:
 
 def key_in_setting_name(setting: str) -> bytes | None:
     """The WireGuard key in the name of a setting. None if the setting evicts no device."""
-    match = _SETTING.fullmatch(setting)
+    match = _SETTING_NAME.fullmatch(setting)
     return bytes.fromhex(match[1]) if match else None
 
 
 def setting_value(name: str, reason: str) -> bytes:
-    """The value keeps the name of the device and the admin's reason for the audit log. Each may be empty."""
+    """Encode the device's name and the admin's reason, for the audit log. Each may be empty."""
     return (f"evicted {name}: {reason}" if reason else f"evicted {name}").encode()
 
 
 def name_and_reason(value: bytes) -> tuple[str, str]:
-    """Each is empty if the value of the setting does not have it, as in release 1.4."""
-    match = _VALUE.fullmatch(value.decode(errors="replace"))
+    """The inverse of `setting_value`. Both are empty in a value from release 1.4."""
+    match = _SETTING_VALUE.fullmatch(value.decode(errors="replace"))
     if match is None:
         return "", ""
     return match[1], match[2] if match[2] and match[2].isprintable() else ""
@@ -69,13 +69,13 @@ def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[b
     return frozenset(filter(None, keys))
 
 
-def signed_body(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:
-    """The body of the annex that evicts the devices with these WireGuard keys. There may be at most `MAX_EVICTED`."""
+def signed_body(mesh: str, admin: AdminCertificate, signing_key: Secret, devices: Iterable[bytes]) -> bytes:
+    """Build and sign the annex body that evicts the devices with these WireGuard keys, at most `MAX_EVICTED`."""
     keys = sorted(devices)
     fields = {
         "admin": base64(admin.document.raw),
         "devices": [base64(key) for key in keys],
-        "signature": base64(sign(seed, _signed(mesh, keys))),
+        "signature": base64(sign(signing_key, _bytes_to_sign(mesh, keys))),
     }
     return orjson.dumps(fields)
 
@@ -84,20 +84,20 @@ def evicted_by_annexes(
     mesh: str, members: Container[NodeKey], annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
 ) -> frozenset[bytes]:
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
-    found: set[bytes] = set()
+    evicted: set[bytes] = set()
     for node, annex in labelled(annexes, LABEL).items():
         if node in members:
             keys, expires = read_evictions(mesh, annex.body)
             if expires > wall:
-                found |= keys
-    return frozenset(found)
+                evicted |= keys
+    return frozenset(evicted)
 
 
 @lru_cache(maxsize=1024)
 def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
     """The devices that an annex evicts, and the expiry of its admin's certificate. Empty for an invalid annex."""
     try:
-        return _read(mesh, body)
+        return _verify_annex(mesh, body)
     except (ValueError, RemoteError):
         return NOBODY, 0
 
@@ -113,7 +113,7 @@ def _read_fields(fields: _EvictionFields) -> _EvictionFields | None:
     return fields if 0 < len(fields.devices) <= MAX_EVICTED else None
 
 
-def _read(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
+def _verify_annex(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
     fields = _read_fields(body)
     if fields is None:
         raise ValueError(f"no list of 1 to {MAX_EVICTED} devices")
@@ -125,10 +125,10 @@ def _read(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
         raise ValueError("an admin that the root does not know")
     if any(len(key) != KEY_BYTES for key in keys) or keys != sorted(set(keys)):
         raise ValueError("the keys are malformed, repeated or not sorted")
-    if not verify(certificate.key, from_base64(fields.signature), _signed(mesh, keys)):
+    if not verify(certificate.key, from_base64(fields.signature), _bytes_to_sign(mesh, keys)):
         raise ValueError("not signed by the admin")
     return frozenset(keys), certificate.grant.expires
 
 
-def _signed(mesh: str, keys: Iterable[bytes]) -> bytes:
-    return _SIGNED + mesh.encode() + b"\0" + b"".join(keys)
+def _bytes_to_sign(mesh: str, keys: Iterable[bytes]) -> bytes:
+    return _SIGNATURE_DOMAIN + mesh.encode() + b"\0" + b"".join(keys)

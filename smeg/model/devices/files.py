@@ -27,7 +27,7 @@ class FileOptions(Struct, frozen=True, omit_defaults=True):
     """The options of `device add` that concern the file. `device renew` keeps them. An empty value is the default."""
 
     networks: Annotated[tuple[_Text, ...], Meta(max_length=MAX_NETWORKS)] = ()
-    """Additional networks to route, and optionally the keyword `RANGES` (mapped subnets)."""
+    """Additional networks to route. The keyword `RANGES` stands for the mapped subnets (1:1 NAT) of shared subnets."""
     endpoint: _Text = ""
     """A host, with or without a port."""
     mtu: int = 0
@@ -54,10 +54,10 @@ class FileInputs(Struct, frozen=True, omit_defaults=True):
 
 
 def best_endpoint(endpoints: Iterable[Endpoint]) -> str:
-    """The endpoint for a file, which holds only one. Empty if there is none.
+    """Choose the peer's endpoint for a config file, which holds only one. Empty if there is none.
 
-    A host name stays valid when the address changes. Public addresses work from everywhere, and IPv4 works in more
-    networks than IPv6.
+    Host names come first, because they survive an address change. Then public addresses come before private ones, and
+    IPv4, which works in more networks, before IPv6.
     """
     return str(min(endpoints, key=_rank, default=""))
 

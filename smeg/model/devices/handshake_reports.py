@@ -1,8 +1,8 @@
-"""Packs the annex in which a peer reports its devices' handshakes, and claims to serve them.
+"""Packs the annex in which a peer reports its devices' handshakes, which also decides their failover.
 
-A device may have a primary and a backup peer. The one with the higher epoch (`epoch`) serves it, and the primary if
-both are equal. A peer to which the device connects while the other serves it raises its epoch above the other's. No
-clocks are compared, and the other peer need not be alive.
+A device may have a primary and a backup peer. The one with the higher failover `epoch` serves it, and the primary if
+both are equal. When the device connects to the standby peer, that peer takes over by raising its epoch above the
+other's. No clocks are compared, and the other peer need not be alive.
 """
 
 from __future__ import annotations
@@ -27,27 +27,27 @@ _ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
 class HandshakeReport(Struct, frozen=True):
     epoch: int = 0
     at: int = 0
-    """The time of a handshake in seconds since 1970; 0 if there was none. It is the last one unless `connected`."""
+    """The Unix time of the last handshake; 0 if there was none. While `connected`, it may be that of an earlier one."""
     connected: bool = False
 
 
 NO_HANDSHAKE = HandshakeReport()
 
 
-def body(sightings: Mapping[bytes, HandshakeReport]) -> bytes:
-    """The body of the annex, from the sightings by the devices' keys."""
-    seen = sorted((key, each) for key, each in sightings.items() if each != NO_HANDSHAKE)
+def body(reports: Mapping[bytes, HandshakeReport]) -> bytes:
+    """The body of the annex, from the reports by the devices' WireGuard keys."""
+    seen = sorted((key, each) for key, each in reports.items() if each != NO_HANDSHAKE)
     return b"".join(_ENTRY.pack(key, each.epoch, each.at % 2**32, each.connected) for key, each in seen)
 
 
 def published_report(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> HandshakeReport:
-    """The sighting of a device that a peer has published."""
+    """The report that a peer has published about the device with this key."""
     annex = annexes[peer].get(LABEL) if peer in annexes else None
     return NO_HANDSHAKE if annex is None else _read(annex.body).get(wireguard[:_PREFIX_BYTES], NO_HANDSHAKE)
 
 
 @reads_bytes(LABEL, otherwise={}, cached=1024)
-def _read(text: bytes) -> Mapping[bytes, HandshakeReport]:
-    if len(text) % _ENTRY.size:
-        raise ValueError("the last sighting is cut short")
-    return {prefix: HandshakeReport(*fields) for prefix, *fields in _ENTRY.iter_unpack(text)}
+def _read(packed: bytes) -> Mapping[bytes, HandshakeReport]:
+    if len(packed) % _ENTRY.size:
+        raise ValueError("the last report is cut short")
+    return {prefix: HandshakeReport(*fields) for prefix, *fields in _ENTRY.iter_unpack(packed)}

@@ -5,8 +5,8 @@ free one, if possible one outside all other members' sets, and publishes it with
 the address of another peer's device, and the sides of a partition rarely collide.
 
 If two devices still collide, the earlier timestamp wins; the peers are trusted to report it. The address is fixed in
-the device's WireGuard config file, so the loser has only IPv6. So does a device whose address is outside the mesh's
-current network.
+the device's WireGuard config file, so the loser has only IPv6. The same holds for an address outside the
+mesh's current network.
 """
 
 from __future__ import annotations
@@ -27,25 +27,25 @@ from smeg.model.devices.device_list import Device
 from smeg.model.membership.annex_table import Annexes, labelled
 from smeg.model.membership.members import Members
 
-_FIRST, _LAST = 0xC001, 0xFFFE
-"""The numbers for devices, as offsets in the network of the mesh."""
+_FIRST_NUMBER, _LAST_NUMBER = 0xC001, 0xFFFE
+"""The bounds of the *host numbers* for devices: their offsets in the /16 of the mesh."""
 _HOST_MASK = 0xFFFF
 _DRAWS = 2 * device_list.MAX_DEVICES_PER_PEER
 """Pseudo-random draws for each peer's set."""
 
 
-def address_in_file(client: Device) -> IPv4Address | None:
-    """None for a device from `export --static`, and if its peer has published no address that a device can have."""
-    return _read(client.details.ipv4) if client.details is not None else None
+def address_in_file(device: Device) -> IPv4Address | None:
+    """The IPv4 address in a device's config file. None if it is invalid, or the device is from `export --static`."""
+    return _parse_device_address(device.details.ipv4) if device.details is not None else None
 
 
 @lru_cache(maxsize=4096)
-def _read(text: str) -> IPv4Address | None:
+def _parse_device_address(text: str) -> IPv4Address | None:
     try:
         address = IPv4Address(text)
     except ValueError:
         return None
-    return address if _FIRST <= int(address) & _HOST_MASK <= _LAST else None
+    return address if _FIRST_NUMBER <= int(address) & _HOST_MASK <= _LAST_NUMBER else None
 
 
 def device_addresses(
@@ -53,20 +53,20 @@ def device_addresses(
 ) -> dict[IPv6Address, IPv4Address]:
     """The valid IPv4 addresses of `devices` in the mesh's `network`, by the devices' IPv6 addresses."""
     claims = (
-        (client.details.added, client.wireguard, device, address)
-        for device, (peer, client) in devices.items()
-        if client.details is not None and (address := address_in_file(client)) is not None and address in network
-        if int(address) & _HOST_MASK in assignable_numbers(client.primary_peer or peer)
+        (device.details.added, device.wireguard, ipv6, address)
+        for ipv6, (peer, device) in devices.items()
+        if device.details is not None and (address := address_in_file(device)) is not None and address in network
+        if int(address) & _HOST_MASK in assignable_numbers(device.primary_peer or peer)
     )
     holders: dict[IPv4Address, IPv6Address] = {}
-    for _, _, device, address in sorted(claims):
-        holders.setdefault(address, device)
-    return {device: address for address, device in holders.items()}
+    for _, _, ipv6, address in sorted(claims):
+        holders.setdefault(address, ipv6)
+    return {ipv6: address for address, ipv6 in holders.items()}
 
 
-def why_without_ipv4(network: IPv4Network, client: Device) -> str:
+def why_without_ipv4(network: IPv4Network, device: Device) -> str:
     """The reason why a device is missing from `device_addresses`. Empty if its file has no such address."""
-    address = address_in_file(client)
+    address = address_in_file(device)
     if address is None:
         return ""
     if address in network:
@@ -77,7 +77,8 @@ def why_without_ipv4(network: IPv4Network, client: Device) -> str:
 def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
     """Whether a peer has published a device with an IPv4 address. Then all members need one."""
     return any(
-        (details := device_details.read_body(annex.body)) is not None and _read(details.ipv4) is not None
+        (details := device_details.read_body(annex.body)) is not None
+        and _parse_device_address(details.ipv4) is not None
         for node in labelled(annexes, device_list.LABEL)
         if node in members and members[node].role is Role.PEER
         for label, annex in annexes[node].items()
@@ -89,7 +90,7 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
 def assignable_numbers(peer: NodeKey) -> frozenset[int]:
     """The numbers that a peer may assign to its devices."""
     drawn = struct.unpack(f">{_DRAWS}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS))
-    return frozenset(_FIRST + each % (_LAST - _FIRST + 1) for each in drawn)
+    return frozenset(_FIRST_NUMBER + each % (_LAST_NUMBER - _FIRST_NUMBER + 1) for each in drawn)
 
 
 def choose_address(
@@ -98,10 +99,10 @@ def choose_address(
     peer: NodeKey,
     members: Iterable[NodeKey],
     others: Iterable[Device],
-    draw: int,
+    random_number: int,
 ) -> IPv4Address:
-    """The address for a new device of `peer`. `others` are all devices so far. `draw` is a random number, so that the
-    address of a removed device is rarely reused. Raises `LocalError`."""
+    """Allocate the address for a new device of `peer`. `others` are all devices so far. The choice is random, so that
+    the address of a removed device is rarely reused. Raises `LocalError`."""
     used = (address_in_file(each) or static_client_address(mesh, each.wireguard) for each in others)
     free = assignable_numbers(peer) - {int(address) & _HOST_MASK for address in used}
     if not free:
@@ -111,4 +112,4 @@ def choose_address(
         if not (exclusive := free - assignable_numbers(member)):
             break
         free = exclusive
-    return network[sorted(free)[draw % len(free)]]
+    return network[sorted(free)[random_number % len(free)]]

@@ -25,15 +25,15 @@ def device_key(seed: Secret) -> Secret:
 
 
 def create_proof(seed: Secret, mesh: str, peer_id: str) -> bytes:
-    """The Ed25519 public key, followed by its signature."""
-    return node_key(seed) + sign(seed, _signed(mesh, peer_id))
+    """Bind a device's key to a peer. The proof is the Ed25519 public key, followed by its signature."""
+    return node_key(seed) + sign(seed, _bytes_to_sign(mesh, peer_id))
 
 
 @lru_cache(maxsize=1024)
 def is_proven(claimed_proof: bytes, wireguard: bytes, mesh: str, peer_id: str) -> bool:
     """Whether the holder of the key `wireguard` has made this proof for this peer."""
     public, signature = claimed_proof[:KEY_BYTES], claimed_proof[KEY_BYTES:]
-    if not verify(public, signature, _signed(mesh, peer_id)):
+    if not verify(public, signature, _bytes_to_sign(mesh, peer_id)):
         return False
     try:
         return crypto_sign_ed25519_pk_to_curve25519(public) == wireguard
@@ -41,5 +41,5 @@ def is_proven(claimed_proof: bytes, wireguard: bytes, mesh: str, peer_id: str) -
         return False
 
 
-def _signed(mesh: str, peer_id: str) -> bytes:
+def _bytes_to_sign(mesh: str, peer_id: str) -> bytes:
     return f"smegmesh/1/device-of\0{mesh}\0{peer_id}".encode()

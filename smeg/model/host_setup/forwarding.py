@@ -1,4 +1,4 @@
-"""Enumerates how far smegmesh may enable IPv6 forwarding (the configuration key `forwarding`), and how a kernel can."""
+"""Defines the values of the configuration key `forwarding`, and the scopes of the kernel's IPv6 forwarding sysctls."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class Mode(StrEnum):
-    """How much of IPv6 forwarding smegmesh may turn on, beside what `exit offer` and `share` need."""
+    """Where smegmesh may enable IPv6 forwarding, apart from what an exit node or a subnet router needs."""
 
     MESH = "mesh"
     """Forwarding for the interfaces of meshes, if the kernel can do that."""

@@ -1,6 +1,6 @@
 """Parses hooks, the user's commands for when an interface goes up or down, and builds their environment.
 
-A command is a line of words. It is split as a shell would split it, but run without a shell. Nothing in its environment
+A command line is split as a shell would split it, but run without a shell. Nothing in its environment
 comes from other members, except the name of the mesh, which is a DNS label.
 """
 
@@ -52,8 +52,8 @@ def parse_command(text: str) -> Command:
     if not words or not words[0].startswith("/"):
         raise ValueError(f"begins with {words[0]!r}" if words else "is empty")
     if found := _SHELL_SYNTAX.search(_QUOTED.sub("x", text)):
-        instead = "write a list of commands" if found[0] in (";", "&&") else "quote it if it is meant as text"
-        raise ValueError(f"holds {found[0]}, which only a shell understands ({instead}, or use /bin/sh -c '…')")
+        advice = "write a list of commands" if found[0] in (";", "&&") else "quote it if it is meant as text"
+        raise ValueError(f"holds {found[0]}, which only a shell understands ({advice}, or use /bin/sh -c '…')")
     return Command(words)
 
 
@@ -74,8 +74,8 @@ class Hooks:
 
     def environment(self, hook: Hook, interface: str, addresses: Iterable[str]) -> dict[str, str]:
         """All environment variables except `PATH` and `LANG`."""
-        about = {"SMEG_HOOK": str(hook), "SMEG_INTERFACE": interface, "SMEG_ADDRESSES": " ".join(addresses)}
-        return {**self.variables, **about}
+        of_event = {"SMEG_HOOK": str(hook), "SMEG_INTERFACE": interface, "SMEG_ADDRESSES": " ".join(addresses)}
+        return {**self.variables, **of_event}
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,5 +99,5 @@ class HookPolicy:
     @property
     def has_down_commands(self) -> bool:
         """Whether there are commands to run when an interface goes down."""
-        every = (self.general, *self.meshes.values())
-        return any(hooks.commands.get(hook) for hooks in every for hook in (Hook.PRE_DOWN, Hook.POST_DOWN))
+        all_hooks = (self.general, *self.meshes.values())
+        return any(hooks.commands.get(hook) for hooks in all_hooks for hook in (Hook.PRE_DOWN, Hook.POST_DOWN))

@@ -37,7 +37,7 @@ class HostSettings(Struct, frozen=True):
 
 
 class MeshOnHost(Struct, frozen=True):
-    """One mesh, as far as it matters to the host."""
+    """The inputs that one mesh contributes to the host's desired state."""
 
     id: str
     interface: str
@@ -67,9 +67,9 @@ class MeshOnHost(Struct, frozen=True):
     exit_devices: tuple[Network, ...] = ()
     """The addresses of the `devices` that send all their traffic here."""
     foreign_devices: tuple[Network, ...] = ()
-    """The addresses of the `exit_devices` that other peers have added. Any peer can name this host as a backup peer."""
+    """The `exit_devices` for which this host is only the backup peer. Any peer can name this host as a backup peer."""
     has_legacy_exit: bool = False
-    """Whether this host uses an exit here that does not know the IPv4 addresses of the `exit_devices`."""
+    """Whether this host's exit runs a release that has no routes to the IPv4 addresses of the `exit_devices`."""
     forwards_between_members: bool = False
     is_bridged: bool = False
     answers_dns: bool = False
@@ -174,4 +174,4 @@ class HostPlan(Struct, frozen=True):
     """The sysctls that are not restored, because the host's owner wants their values."""
     openings: tuple[Opening, ...] = ()
     clashes: Mapping[str, Problem] = field(default_factory=dict)
-    """The meshes in which this host cannot have IPv4, by interface."""
+    """By interface: the address conflict that keeps this host from having IPv4 in that mesh."""

@@ -1,4 +1,5 @@
-"""Models Linux routes and policy routing rules, both smegmesh's own and foreign ones, and fixes the numbers it uses.
+"""Models Linux routes and policy routing rules, both smegmesh's own and foreign ones, and the tables and metrics in
+use.
 
 `DIRECT_MARK` is the fwmark on WireGuard's own packets, which must bypass the tunnels.
 """
@@ -27,10 +28,9 @@ the longest prefix among all their routes wins."""
 OVERLAY_TABLE = DIRECT_MARK + (1 << 24)
 """The routes into the meshes themselves, while they must not be in the main table."""
 METRIC = 512
-"""The metric of the routes. Routes to directly connected networks (256) take precedence over them, and they take
-precedence over default routes from router advertisements (1024)."""
+"""The metric of smegmesh's routes: after directly connected networks (256), before router advertisements (1024)."""
 MTU_METRIC = METRIC - 1
-"""The metric of additional routes that take precedence over others and have a path MTU."""
+"""The metric of the routes that override others only to set a path MTU."""
 SINK_INTERFACE = "smeg_dead_end"
 """A dummy interface that holds a default route of last resort. Its name lacks the prefix of mesh interfaces."""
 SINK_METRIC = 4_100_000_000
@@ -167,8 +167,8 @@ class ForeignRule(Struct, frozen=True):
     @property
     def is_catch_all(self) -> bool:
         """Whether it sends all unmarked packets of this host to a table, and accepts a default route from there."""
-        is_for_others = self.has_other_selector or self.iif not in ("", "lo")
-        selectors = (is_for_others, self.source, self.destination, self.protocol, self.ports, self.users)
+        skips_own_packets = self.has_other_selector or self.iif not in ("", "lo")
+        selectors = (skips_own_packets, self.source, self.destination, self.protocol, self.ports, self.users)
         return bool(self.table) and not any(selectors) and bool(self.mark) == self.is_inverted and self.suppress == ANY
 
 
@@ -188,7 +188,7 @@ class ForeignRuleSummary(Struct, frozen=True):
     """The priority of the rule for the `local` table."""
     has_main_rule: bool = True
     diversion: Diversion | None = None
-    """The first diversion, if it comes before the rule for the main table."""
+    """The first full-tunnel rule, if it comes before the rule for the main table."""
     listed: tuple[ForeignRule, ...] = ()
     """In the order in which the kernel applies them."""
 
@@ -199,6 +199,6 @@ def own_table(index: int) -> int:
 
 
 def order_of_adding(rule: RoutingRule) -> tuple[bool, RoutingRule]:
-    """The sort key for adding rules; they are removed in reverse. So a mesh never captures foreign packets, even
-    briefly. Jump targets come first, because a `goto` to a missing rule has no effect."""
+    """The sort key for adding rules; they are removed in reverse. In this order a half-installed set never captures
+    foreign packets. Jump targets come first, because a `goto` to a missing rule has no effect."""
     return not rule.does_nothing, rule

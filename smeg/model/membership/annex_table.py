@@ -27,14 +27,14 @@ class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
 
     def with_annexes(self, node: NodeKey, changed: Mapping[str, Annex | None]) -> AnnexTable:
         """A table in which these annexes of a node are added or replaced. Those with the value None are removed."""
-        own: Map[str, Annex] = self.get(node, Map())
+        of_node: Map[str, Annex] = self.get(node, Map())
         by_label = self.by_label
         for label, annex in changed.items():
             by_node: Map[NodeKey, Annex] = by_label.get(label, Map())
-            own = own.delete(label) if annex is None else own.set(label, annex)
+            of_node = of_node.delete(label) if annex is None else of_node.set(label, annex)
             by_node = by_node.delete(node) if annex is None else by_node.set(node, annex)
             by_label = by_label.set(label, by_node) if by_node else by_label.delete(label)
-        result = self.change({node: own or None})
+        result = self.change({node: of_node or None})
         if result is not self:
             result.by_label = by_label
         return result
@@ -44,11 +44,11 @@ def labelled(annexes: Annexes, label: str) -> Mapping[NodeKey, Annex]:
     """The annexes with this label, by node."""
     if isinstance(annexes, AnnexTable):
         return annexes.by_label.get(label, Map())
-    return {node: own[label] for node, own in annexes.items() if label in own}
+    return {node: of_node[label] for node, of_node in annexes.items() if label in of_node}
 
 
 def authors(annexes: Annexes, is_wanted: Callable[[str], bool]) -> frozenset[NodeKey]:
     """The nodes that have an annex with any label that `is_wanted`."""
     if isinstance(annexes, AnnexTable):
         return frozenset(node for label, by_node in annexes.by_label.items() if is_wanted(label) for node in by_node)
-    return frozenset(node for node, own in annexes.items() if any(map(is_wanted, own)))
+    return frozenset(node for node, of_node in annexes.items() if any(map(is_wanted, of_node)))

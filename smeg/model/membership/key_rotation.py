@@ -71,7 +71,7 @@ class KeyRequest(Struct, frozen=True):
         return proves_keys(self.proof, mesh, certified.node, self.wireguard, certified.curve)
 
     def former(self, certified: CertifiedNode, wall: int) -> FormerKey | None:
-        """The node's present key as a former key; None if it should not stay valid."""
+        """The certificate's entry for the key that is replaced at the Unix time `wall`. None without an overlap."""
         return FormerKey(certified.wireguard, self.port, wall + self.overlap) if self.overlap else None
 
 
@@ -85,7 +85,7 @@ class _RequestFields(Struct):
 @reads_json(LABEL, _RequestFields, otherwise=None)
 def read_request(fields: _RequestFields) -> KeyRequest | None:
     """The inverse of `KeyRequest.body`; None if it is not a valid request."""
-    found = KeyRequest(from_base64(fields.wireguard), from_base64(fields.proof), fields.port, fields.overlap)
-    lengths = len(found.wireguard), len(found.proof)
-    fits = 0 <= found.port <= 65535 and 0 <= found.overlap <= MAX_OVERLAP
-    return found if fits and lengths == (KEY_BYTES, PROOF_BYTES) and any(found.wireguard) else None
+    request = KeyRequest(from_base64(fields.wireguard), from_base64(fields.proof), fields.port, fields.overlap)
+    lengths = len(request.wireguard), len(request.proof)
+    is_in_bounds = 0 <= request.port <= 65535 and 0 <= request.overlap <= MAX_OVERLAP
+    return request if is_in_bounds and lengths == (KEY_BYTES, PROOF_BYTES) and any(request.wireguard) else None

@@ -71,7 +71,7 @@ class Ranks:
 
     @classmethod
     def of(cls, keys: tuple[NodeKey, ...]) -> Ranks:
-        """`keys` have to be sorted."""
+        """The interned instance for these sorted keys."""
         tag = blake2b(b"".join(keys), digest_size=8).digest()
         ranks = cls._instances.get((tag, len(keys)))
         if ranks is None:
@@ -79,7 +79,7 @@ class Ranks:
         return ranks
 
     def change(self, added: Collection[NodeKey], removed: Collection[NodeKey]) -> Ranks:
-        """`added` must not be in the list, and `removed` must be."""
+        """The list after a change. `added` must not be in this list, and `removed` must be."""
         if not added and not removed:
             return self
         keys = list(self.keys)
@@ -107,7 +107,7 @@ class Ranks:
 
 
 class Members(Mapping[NodeKey, Member]):
-    """`Members()` is empty. `of` and `change` derive other tables."""
+    """The member table. `Members()` is empty, and `of` and `change` derive other tables."""
 
     def __init__(self) -> None:
         self._tracked: TrackedMap[NodeKey, Member] = TrackedMap()
@@ -154,9 +154,9 @@ class Members(Mapping[NodeKey, Member]):
         result._possible_peers = self._possible_peers + _possible_peers(new) - _possible_peers(old)
         result._protocols = self._protocols + _protocols(new) - _protocols(old)
         result._oldest_protocol = min((result if part_of is None else part_of)._protocols, default=VERSION)
-        result._declared_clients = _subset(self._declared_clients, changed, _declares_client)
-        result.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
-        result.rekeyed = _subset(self.rekeyed, changed, _is_rekeyed)
+        result._declared_clients = _updated_subset(self._declared_clients, changed, _declares_client)
+        result.decrypting_relays = _updated_subset(self.decrypting_relays, changed, _must_decrypt)
+        result.rekeyed = _updated_subset(self.rekeyed, changed, _is_rekeyed)
 
         if part_of is None:
             changed = {**changed, **result._role_changes(changed, self)}
@@ -164,13 +164,13 @@ class Members(Mapping[NodeKey, Member]):
         removed = [key for key, member in changed.items() if member is None and key in self._table]
         result._tracked = self._tracked.change(changed)
         result._table = result._tracked.table
-        result._clients = _subset(self._clients, changed, _is_client)
+        result._clients = _updated_subset(self._clients, changed, _is_client)
         result.ranks = self.ranks.change(added, removed)
         result._by_curve = _reindex(self._by_curve, _curve, changed, self._table, result._table)
         result._by_wireguard = _reindex(self._by_wireguard, _wireguard, changed, self._table, result._table)
         result._by_address = _reindex(self._by_address, _address, changed, self._table, result._table)
         if result.all_support_idle_epochs:
-            result.metered = _subset(
+            result.metered = _updated_subset(
                 self.metered, changed if self.all_support_idle_epochs else result._table, _is_metered
             )
 
@@ -184,7 +184,7 @@ class Members(Mapping[NodeKey, Member]):
         return changed_keys(before._tracked, self._tracked)
 
     @property
-    def _obeys_declared_clients(self) -> bool:
+    def _honours_declared_clients(self) -> bool:
         return not self.has_v0_1_member and len(self._declared_clients) < self._possible_peers
 
     def _role_changes(self, changed: Mapping[NodeKey, Member | None], before: Members) -> dict[NodeKey, Member]:
@@ -197,14 +197,14 @@ class Members(Mapping[NodeKey, Member]):
            and the roles decide which nodes monitor each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
-        as_clients, keys = self._obeys_declared_clients, self._declared_clients
-        if as_clients == before._obeys_declared_clients:
+        honours_declarations, keys = self._honours_declared_clients, self._declared_clients
+        if honours_declarations == before._honours_declared_clients:
             keys = keys.intersection(changed)
         declared = {key: changed.get(key) or before[key] for key in keys}
         return {
-            key: replace(member, acts_as_client=as_clients)
+            key: replace(member, acts_as_client=honours_declarations)
             for key, member in declared.items()
-            if member.acts_as_client != as_clients
+            if member.acts_as_client != honours_declarations
         }
 
     def holder(self, curve: bytes) -> NodeKey | None:
@@ -253,7 +253,8 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def all_support_idle_epochs(self) -> bool:
-        """Whether all members accept the longer refresh and heartbeat intervals of idle meshes and metered clients."""
+        """Whether all members accept the longer roll call and heartbeat intervals of idle meshes and metered
+        clients."""
         return self._oldest_protocol >= Since.IDLE_EPOCHS
 
     @property
@@ -298,7 +299,7 @@ class Members(Mapping[NodeKey, Member]):
         return key in self._table
 
 
-def _subset(
+def _updated_subset(
     before: frozenset[NodeKey], changed: Mapping[NodeKey, Member | None], belongs: Callable[[Member], bool]
 ) -> frozenset[NodeKey]:
     """A set of members, updated after a change. It is the same object if it has the same members."""
@@ -331,7 +332,7 @@ def _declares_client(member: Member) -> bool:
 
 
 def _must_decrypt(member: Member) -> bool:
-    """Whether a member has to read the packets that it relays, or would have to if it were a peer."""
+    """Whether a member cannot relay packets end-to-end encrypted: it runs an old release, or lacks CAP_NET_RAW."""
     can_relay = member.record.relays or not member.may_be_peer
     return member.record.protocol < Since.END_TO_END or not can_relay
 

@@ -29,7 +29,7 @@ MIN_ID_PREFIX = 4
 """The length from which an id prefix competes with names. Shorter names match many ids by chance."""
 MAX_CANDIDATES = 5
 """Matches of an ambiguous text that an error lists."""
-_MAX_COMPARED = 64
+_MAX_COMPARED_CHARACTERS = 64
 _MIN_SIMILARITY = 0.65
 """From 0 to 1. This is enough for two swapped letters in a name of three."""
 _WHOLE_ID = re.compile(r"[a-z2-7]{52}")
@@ -39,14 +39,14 @@ T_co = TypeVar("T_co", covariant=True)
 class Candidate(NamedTuple, Generic[T_co]):
     value: T_co
     id: str
-    """Empty if it has none. An id that is kept shortened is compared only in that length."""
+    """Empty if it has none. If only id prefixes are known, a longer text is compared in their length."""
     names: tuple[str, ...] = ()
     rank: int = 0
     """Unless a text is an id, only the matches with the lowest rank count."""
 
 
 class NameResolver(Generic[T_co]):
-    """Id prefixes with fewer than `shortest` characters never match."""
+    """Indexes candidates by name and id. Id prefixes with fewer than `shortest` characters never match."""
 
     def __init__(self, candidates: Iterable[Candidate[T_co]], shortest: int = 1) -> None:
         self._shortest = shortest
@@ -65,16 +65,16 @@ class NameResolver(Generic[T_co]):
     def meanings(self, text: str) -> list[T_co]:
         """The values of all candidates that match a text."""
         text = canonical(text)
-        owners, named = list(self._owners(text)), self._by_name.get(text, [])
-        if (owners and len(text) >= SHORT_ID_LENGTH) or _WHOLE_ID.fullmatch(text):
-            return [each.value for each in owners]
+        by_id, by_name = list(self._id_matches(text)), self._by_name.get(text, [])
+        if (by_id and len(text) >= SHORT_ID_LENGTH) or _WHOLE_ID.fullmatch(text):
+            return [each.value for each in by_id]
         if len(text) >= MIN_ID_PREFIX:
-            named = named + [each for each in owners if text not in each.names]
-        found = named or owners
+            by_name = by_name + [each for each in by_id if text not in each.names]
+        found = by_name or by_id
         rank = min((each.rank for each in found), default=0)
         return [each.value for each in found if each.rank == rank]
 
-    def _owners(self, text: str) -> Iterator[Candidate[T_co]]:
+    def _id_matches(self, text: str) -> Iterator[Candidate[T_co]]:
         if len(text) < self._shortest:
             return
         id_prefix = text[: self._id_length]
@@ -117,7 +117,7 @@ def describe_member(member: Member, is_dead: bool) -> str:
 
 
 def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: Iterable[str] = ()) -> LocalError:
-    """The hint suggests the one of `names` that is most like the text."""
+    """The error for a text without a match. Its hint suggests the most similar of `names`."""
     if not text:
         return LocalError("bad-argument", "no node was named", "give its name or the start of its id")
     return LocalError("unknown-node", f"no member is called {label_or_text(text)!r}", suggestion(text, names) + hint)
@@ -125,5 +125,5 @@ def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: 
 
 def suggestion(text: str, names: Iterable[str]) -> str:
     """A "did you mean" prefix for a hint, if one of the names is similar to the text. Otherwise empty."""
-    near = get_close_matches(text.lower()[:_MAX_COMPARED], set(names) - {text}, 1, _MIN_SIMILARITY)
-    return f"did you mean {near[0]}? " if near else ""
+    closest = get_close_matches(text.lower()[:_MAX_COMPARED_CHARACTERS], set(names) - {text}, 1, _MIN_SIMILARITY)
+    return f"did you mean {closest[0]}? " if closest else ""

@@ -44,7 +44,7 @@ class MeshSettings(Struct, frozen=True):
     provisional: bool = False
     """Whether `gossip` is a guess. Then the endpoints in an earlier record take precedence."""
     alias: str = ""
-    """If this is empty, the alias may be set at runtime."""
+    """If empty, the user may set one at runtime."""
     services: tuple[Service, ...] = ()
     """More may be added at runtime."""
     protocol: int = VERSION
@@ -54,7 +54,7 @@ class MeshSettings(Struct, frozen=True):
     """If `gossip` leads to a NAT in front of this host: the endpoint for members behind the same NAT."""
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
-        """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
+        """Build the record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
         listens on `port`. `smeg/local/connectivity/own_role.py` adds the results of reachability tests (dial-back)."""
         return replace(self._record_for_role(allowed, port), protocol=self.protocol)
 

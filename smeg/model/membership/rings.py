@@ -33,12 +33,12 @@ FLOOD_RINGS = 3
 CLIENT_PEERS = 2
 PROBES = 24
 CACHED_PREFERRED_PEERS = 3
-"""Peers for each client. It uses two, and the third replaces one that is dead."""
+"""Peers cached for each client: the two that it uses, and one to replace a dead one."""
 _POSITIONS = struct.Struct(f">{RINGS}Q")
 """One BLAKE2b hash as positions of 64 bits."""
 _RING_LENGTH = 2**64
-_REBUILD_SHARE = 0.1
-"""If a larger share of the keys differs, rings are built from scratch instead of being changed."""
+_REBUILD_FRACTION = 0.1
+"""If a larger fraction of the keys differs, rings are built from scratch instead of being changed."""
 _FEW_KEYS = 32
 NOBODY: frozenset[NodeKey] = frozenset()
 
@@ -104,11 +104,13 @@ class _Ring:
         return at
 
 
-_Table = tuple[_Ring, ...]
+_RingSet = tuple[_Ring, ...]
 """The same keys on all rings, or on the first few."""
 
 
-def _table(keys: tuple[NodeKey, ...], width: int, similar: tuple[tuple[NodeKey, ...], _Table] | None) -> _Table:
+def _build_rings(
+    keys: tuple[NodeKey, ...], width: int, similar: tuple[tuple[NodeKey, ...], _RingSet] | None
+) -> _RingSet:
     """Put these keys on the first `width` rings, starting from the `similar` keys and rings if that is faster."""
     before, rings = similar or ((), ())
     if keys == before:
@@ -116,13 +118,13 @@ def _table(keys: tuple[NodeKey, ...], width: int, similar: tuple[tuple[NodeKey, 
     if not keys:
         return ()
     removed, added = sorted_differences(before, keys)
-    if len(added) + len(removed) > len(before) * _REBUILD_SHARE:
+    if len(added) + len(removed) > len(before) * _REBUILD_FRACTION:
         rows = [ring_positions(key) for key in keys]
         return tuple(_Ring.of(keys, [row[number] for row in rows]) for number in range(width))
     positions = {key: ring_positions(key) for key in (*added, *removed)}
 
-    def on_ring(number: int, some: list[NodeKey]) -> list[tuple[int, NodeKey]]:
-        return [(positions[key][number], key) for key in some]
+    def on_ring(number: int, ring_keys: list[NodeKey]) -> list[tuple[int, NodeKey]]:
+        return [(positions[key][number], key) for key in ring_keys]
 
     return tuple(ring.change(on_ring(number, added), on_ring(number, removed)) for number, ring in enumerate(rings))
 
@@ -140,8 +142,8 @@ class Rings:
         """Sorted."""
         self.clients = clients
         """Sorted."""
-        self._rings: _Table = _table(peers, RINGS, None if similar is None else (similar.peers, similar._rings))
-        self._client_rings: _Table = _table(
+        self._rings: _RingSet = _build_rings(peers, RINGS, None if similar is None else (similar.peers, similar._rings))
+        self._client_rings: _RingSet = _build_rings(
             clients, CLIENT_PEERS, None if similar is None else (similar.clients, similar._client_rings)
         )
         self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
@@ -157,7 +159,7 @@ class Rings:
 
     @classmethod
     def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), similar: Rings | None = None) -> Rings:
-        """Both lists have to be sorted. `similar` has the rings of a similar set, which only makes this faster."""
+        """The interned rings for these sorted lists. `similar` has the rings of a similar set, only for speed."""
         tag = (blake2b(b"".join(peers)).digest(), blake2b(b"".join(clients)).digest())
         rings = cls._instances.get(tag)
         if rings is None:
@@ -174,22 +176,22 @@ class Rings:
             indexes = self._index_cache[key] = tuple(bisect_left(ring.positions, position) for ring, position in pairs)
         return indexes
 
-    def _after(self, ring: int, index: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
+    def _after(self, ring: int, index: int, skip: Container[NodeKey], *excluded: NodeKey) -> NodeKey | None:
         """The first peer at or after an index of a ring."""
-        return self._walk(ring, index, 1, skip, without)
+        return self._walk(ring, index, 1, skip, excluded)
 
-    def _before(self, ring: int, index: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
+    def _before(self, ring: int, index: int, skip: Container[NodeKey], *excluded: NodeKey) -> NodeKey | None:
         """The first peer before an index of a ring."""
-        return self._walk(ring, index - 1, -1, skip, without)
+        return self._walk(ring, index - 1, -1, skip, excluded)
 
     def _walk(
-        self, ring: int, at: int, step: int, skip: Container[NodeKey], without: tuple[NodeKey, ...]
+        self, ring: int, at: int, step: int, skip: Container[NodeKey], excluded: tuple[NodeKey, ...]
     ) -> NodeKey | None:
         keys = self._rings[ring].keys
         count = len(keys)
         for index in range(at, at + step * count, step):
             key = keys[index % count]
-            if key not in without and key not in skip:
+            if key not in excluded and key not in skip:
                 return key
         return None
 

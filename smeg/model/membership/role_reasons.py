@@ -19,12 +19,12 @@ _REASONS = {
 
 
 def why_client(reason: str) -> str:
-    """`reason` is as in a record. Later releases may have more reasons."""
+    """Describe the reason code in a node record (`Record.client`). Later releases may have more codes."""
     return _REASONS.get(reason, "it reports a reason that this version does not know")
 
 
 def role_reason(member: Member) -> str:
-    """Empty for a peer without a special reason."""
+    """Explain a member's role. Empty for an ordinary peer."""
     reason = member.record.client
     if member.certified.role is Role.CLIENT and reason != METERED:
         return "its token allows only this role"

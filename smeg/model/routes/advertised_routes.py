@@ -4,8 +4,9 @@ A hop names the mesh that its bridge crosses. Its signature covers that mesh, th
 and all earlier hops. So a node that forwards a route can neither omit a bridge nor replay the route in another mesh. A
 bridge must be a member of the mesh that it claims to cross, which `smeg.routing.foreign_members` proves to outsiders.
 
-For load balancing (`load_balancing.py`), a prefix is split into 32 *parts*, and each route has a bit mask of the parts
-that it serves. A node's *position* in a mesh is the part that contains its address.
+For load balancing (`load_balancing.py`), a prefix is split into 32 *parts* (hash buckets), and each route has a bit
+mask of the parts that it serves. A node's *position* in a mesh is the part that contains its address. In all functions,
+`into` is the mesh into which a route is advertised, and `by` its advertiser.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ MAX_ROUTE_BYTES = 5600
 """Bytes of all routes of one advertisement, which has to fit into a document. With short names this is enough for about
 forty hops. Hops that several routes share count once."""
 _NO_MESH = bytes(MESH_ID_BYTES)
-_DOMAIN = b"smegmesh/1/hop\0"
+_SIGNATURE_DOMAIN = b"smegmesh/1/hop\0"
 
 
 class Hop(Struct, frozen=True):
@@ -62,12 +63,12 @@ class Hop(Struct, frozen=True):
 
     def _signed_fields(self) -> bytes:
         fixed = _HOP.pack(_mesh_bytes(self.mesh), self.node, self.near, self.far, self.weight, self.mask)
-        return fixed + _text(self.name) + _text(self.mesh_name)
+        return fixed + _pack_text(self.name) + _pack_text(self.mesh_name)
 
     def signed_bytes(self, prefix: IPv6Network, into: str, before: bytes) -> bytes:
         """The bytes that the signature covers. `before` is the previous hop's signature, if any."""
-        to = prefix.network_address.packed + bytes([prefix.prefixlen])
-        return _DOMAIN + to + _mesh_bytes(into) + before + self._signed_fields()
+        destination = prefix.network_address.packed + bytes([prefix.prefixlen])
+        return _SIGNATURE_DOMAIN + destination + _mesh_bytes(into) + before + self._signed_fields()
 
 
 class AdvertisedRoute(Struct, frozen=True):
@@ -156,7 +157,7 @@ def _unpack_hop(raw: bytes, at: int) -> tuple[Hop, int]:
     return Hop(mesh_id, NodeKey(node), near, far, weight, mask, name, mesh_name, raw[at:end]), end
 
 
-def _text(text: str) -> bytes:
+def _pack_text(text: str) -> bytes:
     raw = text.encode("ascii", "replace")[:MAX_NAME]
     return bytes([len(raw)]) + raw
 
@@ -172,17 +173,17 @@ def _read_text(raw: bytes, at: int) -> tuple[str, int]:
 def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
     """Raise `RemoteError` unless the advertisement is consistent and every hop is signed. This is the expensive part of
     the check, and its result never changes."""
-    signed_bytes = 0
+    served_parts = 0
     for route in advertisement.routes:
         if route.hops[-1].node != by:
             raise RemoteError("forged-way", "the route is advertised by another node")
         if (
             len(route.hops) != advertisement.length
-            or route.mask & signed_bytes
+            or route.mask & served_parts
             or bool(route.hops[0].mesh) != advertisement.overlay
         ):
             raise RemoteError("forged-way", "the routes of the advertisement differ in length or kind, or share a part")
-        signed_bytes |= route.mask
+        served_parts |= route.mask
         _check_hops(route, advertisement.prefix, into)
 
 
@@ -193,34 +194,34 @@ def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed:
         hop_members = memberships(route, into)
         if any(allowed(*membership) is None for membership in hop_members):
             raise RemoteError("unproven-way", "the hop is by a node that does not prove to be in that mesh")
-        granted = allowed(*hop_members[0]) if not advertisement.overlay else None
-        if granted is not None and not may_advertise(granted, advertisement.prefix):
+        grant = allowed(*hop_members[0]) if not advertisement.overlay else None
+        if grant is not None and not may_advertise(grant, advertisement.prefix):
             what = f"{advertisement.prefix} is not within what the certificate of its origin allows"
             raise RemoteError("not-allowed", what)
-    granted = allowed(into, by)
-    if granted is None or not (advertisement.overlay or may_advertise(granted, advertisement.prefix)):
+    grant = allowed(into, by)
+    if grant is None or not (advertisement.overlay or may_advertise(grant, advertisement.prefix)):
         raise RemoteError("not-allowed", f"{advertisement.prefix} is not within what its certificate allows")
 
 
-def may_advertise(granted: Grant, prefix: IPv6Network) -> bool:
+def may_advertise(grant: Grant, prefix: IPv6Network) -> bool:
     """Whether a certificate allows advertising this prefix. The default route needs the permission `exit`."""
     if prefix == DEFAULT:
-        return granted.exit
-    return any(prefix.subnet_of(wider) for wider in granted.prefixes)
+        return grant.exit
+    return any(prefix.subnet_of(wider) for wider in grant.prefixes)
 
 
 def memberships(route: AdvertisedRoute, into: str) -> list[tuple[str, NodeKey]]:
     """For each hop, the mesh of which its bridge has to be a member, and the bridge."""
-    return [(hop.mesh or mesh, hop.node) for hop, mesh in zip(route.hops, _entered(route, into), strict=True)]
+    return [(hop.mesh or mesh, hop.node) for hop, mesh in zip(route.hops, _entered_meshes(route, into), strict=True)]
 
 
-def _entered(route: AdvertisedRoute, into: str) -> list[str]:
+def _entered_meshes(route: AdvertisedRoute, into: str) -> list[str]:
     """For each hop, the mesh into which it advertises."""
     return [*(hop.mesh for hop in route.hops[1:]), into]
 
 
 def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
-    first, entered = route.hops[0], _entered(route, into)
+    first, entered = route.hops[0], _entered_meshes(route, into)
     crossed = [hop.mesh for hop in route.hops if hop.mesh] + [into]
     if len(set(crossed)) < len(crossed) or "" in entered:
         raise RemoteError("looping-way", "the route crosses a mesh twice")
@@ -230,13 +231,13 @@ def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
     for hop, mesh in zip(route.hops, entered, strict=True):
         if hop.mask & ~mask:
             raise RemoteError("forged-way", "the hop takes parts that the one before it does not")
-        if not _signed(hop.node, hop.signature, hop.signed_bytes(prefix, mesh, before)):
+        if not _verify_cached(hop.node, hop.signature, hop.signed_bytes(prefix, mesh, before)):
             raise RemoteError("bad-signature", "the hop is not signed by its bridge")
         before, mask = hop.signature, hop.mask
 
 
 @lru_cache(maxsize=1 << 12)
-def _signed(node: NodeKey, signature: bytes, signed_bytes: bytes) -> bool:
+def _verify_cached(node: NodeKey, signature: bytes, signed_bytes: bytes) -> bool:
     """Cached, because advertisements are rechecked whenever a certificate changes, and often share hops."""
     return verify(node, signature, signed_bytes)
 

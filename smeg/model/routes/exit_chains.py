@@ -29,22 +29,22 @@ class ExitChain(Struct, frozen=True):
     """The path of the traffic that an exit receives. It is empty if the traffic leaves directly."""
 
     named: tuple[str, ...] = ()
-    """The node ids of the exit that it is configured to use, of the exit that that one uses, and so on."""
+    """The node ids of the upstream exits in order. Each exit is configured to use the next one."""
     is_open: bool = False
-    """Whether the last of these may use any exit. Without any `named`, that is the exit itself."""
+    """Whether the last exit of the chain may use any exit. If `named` is empty, that is the publisher itself."""
 
     def may_be_used_by(self, user: str, uses_any: bool) -> bool:
         """Whether another exit, with the id `user`, can use the one with this chain without a loop."""
         return user not in self.named and len(self.named) < MAX_CHAIN and not (uses_any and self.is_open)
 
 
-def chain_through(own: str, named: str, beyond: ExitChain) -> ExitChain:
-    """The chain of the exit `own`, which is configured to use the exit `named`, whose chain is `beyond`. A cyclic chain
-    is cut before `own`, so that it does not count to infinity."""
-    ids = (named, *beyond.named)
+def chain_through(own: str, upstream: str, upstream_chain: ExitChain) -> ExitChain:
+    """The chain of the exit `own`, which is configured to use the exit `upstream`. A cyclic chain is cut before `own`,
+    so that it does not count to infinity."""
+    ids = (upstream, *upstream_chain.named)
     if own in ids:
         return ExitChain(ids[: ids.index(own)])
-    return ExitChain(ids[:MAX_CHAIN], beyond.is_open)
+    return ExitChain(ids[:MAX_CHAIN], upstream_chain.is_open)
 
 
 def body(chain: ExitChain) -> bytes:

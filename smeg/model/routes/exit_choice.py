@@ -18,12 +18,13 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 NO_ANSWER = "exit-no-answer"
 """The problem code for an exit that does not work."""
 ANY_EXIT_USE = "*"
-"""Matches whatever `exitUse` the next daemon finds, whose environment a command cannot see."""
+"""A wildcard for `turned_off`. A command uses it if no daemon runs, because it cannot see the next daemon's
+`exitUse`."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExitOverride:
-    """Where a field is None, the configuration decides."""
+    """Overrides the exit node settings of the configuration. Where a field is None, the configuration decides."""
 
     use: bool | None = None
     """Whether this node sends its internet traffic through an exit, unless that is paused."""
@@ -34,7 +35,7 @@ class ExitOverride:
     offer: bool | None = None
     """Whether this node is an exit for others."""
     local_names: bool = False
-    """Whether queries to the DNS servers of the local network leave directly."""
+    """Whether queries to the DNS servers of the local network bypass the exit."""
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970. The daemon sets it to 0 when that time has come."""
     turned_off: str = ""
@@ -42,5 +43,5 @@ class ExitOverride:
 
     @property
     def use_now(self) -> bool | None:
-        """The same as `use`, but False during a pause."""
+        """Like `use`, but False during a pause."""
         return False if self.paused_until else self.use

@@ -8,8 +8,9 @@ A route's cost is a sum. Each link adds a hash of the mesh and of the two *posit
 logarithm of an exponential variate. Each bridge adds a term for its weight, which has the effect of dividing the
 variate by the weight (the Gumbel trick).
 
-A node knows only the prefix of another mesh, not its members. So the prefix is split into 32 *parts* by the first bits
-of the interface id, which is itself a hash. A node's position in a mesh is the part that contains its address.
+A node knows only the prefix of another mesh, not its members. So the prefix is split into 32 *parts* (hash buckets) by
+the first bits of the interface id, which is itself a hash. A node's position in a mesh is the part that contains its
+address.
 """
 
 from __future__ import annotations
@@ -36,9 +37,9 @@ DEFAULT = prefix(0, 0)
 """The default route."""
 OVERLAY_BITS = 64
 """The length of a mesh's prefix."""
-_UNIT = 2.0**32
-_ABOVE_ZERO = 46.0
-"""An offset that keeps costs positive: the logarithm of a variate is never below its negative."""
+_FIXED_POINT_SCALE = 2.0**32
+_LOG_OFFSET = 46.0
+"""Keeps costs positive: the logarithm of a variate is never below -46."""
 _WEIGHT_EXPONENT = 1.4
 """The exponent for weights. A route crosses two links of each bridge. With this exponent, bridges with different
 weights still get their shares to within a few hundredths."""
@@ -72,15 +73,15 @@ def prefixes(overlay: IPv6Network, mask: int) -> list[IPv6Network]:
 def link_costs(mesh: str, position: int) -> tuple[int, ...]:
     """The costs of the links between a position in a mesh and each part of the mesh."""
     name = mesh.encode()
-    drawn = (_variate(name, bytes([min(position, part), max(position, part)])) for part in range(PARTS))
-    return tuple(round((log(variate) + _ABOVE_ZERO) * _UNIT) for variate in drawn)
+    values = (_variate(name, bytes([min(position, part), max(position, part)])) for part in range(PARTS))
+    return tuple(round((log(variate) + _LOG_OFFSET) * _FIXED_POINT_SCALE) for variate in values)
 
 
 @lru_cache(maxsize=MAX_WEIGHT)
 def bridge_cost(weight: int) -> int:
     """The cost of a bridge with this weight. It is added to the costs of the links. All routes that a bridge can choose
     include the bridge itself, so it can leave out its own cost and finds the same route."""
-    return round(_WEIGHT_EXPONENT * log(MAX_WEIGHT / weight) * _UNIT)
+    return round(_WEIGHT_EXPONENT * log(MAX_WEIGHT / weight) * _FIXED_POINT_SCALE)
 
 
 @lru_cache(maxsize=1 << 12)
@@ -91,8 +92,8 @@ def tie_breaker(node: NodeKey) -> int:
 
 def rendezvous(node: NodeKey, prefix: IPv6Network, exits: Mapping[NodeKey, int]) -> NodeKey:
     """The exit node that a node uses for a prefix, by weighted rendezvous hashing. `exits` maps keys to weights."""
-    to = prefix.network_address.packed + bytes([prefix.prefixlen])
-    return min(exits, key=lambda key: (_variate(node, key, to) / exits[key], key))
+    destination = prefix.network_address.packed + bytes([prefix.prefixlen])
+    return min(exits, key=lambda key: (_variate(node, key, destination) / exits[key], key))
 
 
 def shards(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
@@ -105,7 +106,7 @@ def is_part_of_default(network: IPv6Network) -> bool:
     return network == DEFAULT or (network.prefixlen <= 11 and network.network_address.packed[0] >> 5 == 1)
 
 
-def _variate(*of: bytes) -> float:
+def _variate(*inputs: bytes) -> float:
     """An exponential variate from a hash of these bytes: positive, with mean 1."""
-    drawn = int.from_bytes(blake2b(b"".join(of), digest_size=8, person=b"smeg-share").digest(), "big")
-    return -log((drawn + 0.5) / 2.0**64)
+    hashed = int.from_bytes(blake2b(b"".join(inputs), digest_size=8, person=b"smeg-share").digest(), "big")
+    return -log((hashed + 0.5) / 2.0**64)

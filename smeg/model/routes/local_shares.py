@@ -27,24 +27,25 @@ class LocalShares:
     """The subnets whose hosts may initiate connections into the meshes."""
 
     def shared(self, asked: ShareRequest) -> LocalShares:
-        """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
+        """Return a copy with the subnet of a `share` request added or replaced. Raises `LocalError`
+        (`bad-argument`)."""
         network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
             hint = "end one with `smeg-cli unshare`, or share a wider subnet"
             raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} subnets", hint)
         check_shareable(network, site)
-        chosen = _read_range(asked["range"], network) if asked.get("range") else 0
+        mapped_subnet = _read_range(asked["range"], network) if asked.get("range") else 0
         if asked.get("both_ways") is True:
             others = replace(others, both_ways=others.both_ways | {network})
         if isinstance(network, IPv6Network):
             return replace(others, ipv6={**others.ipv6, network: translated})
-        share = Share(network, site, chosen, translated)
+        share = Share(network, site, mapped_subnet, translated)
         return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
 
     @with_former_keyword("asked", "text")
     def unshared(self, text: str | Mapping[str, object]) -> LocalShares:
-        """The settings without this network. Callers written for release 1.2 pass the whole `unshare` request. Raises
+        """Return a copy without this subnet. Callers written for release 1.2 pass the whole `unshare` request. Raises
         `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(text if isinstance(text, str) else str(text.get("network", "")))
         self.check_is_shared(network)
@@ -75,9 +76,9 @@ class LocalShares:
 def read_local_shares(value: object) -> LocalShares:
     """The inverse of `LocalShares.fields`. Ignores the unknown fields of later releases. Raises `ValueError`."""
     match value:
-        case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all), **later}:
+        case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all), **newer_fields}:
             networks = {IPv6Network(text): translated is True for text, translated in ipv6.items()}
-            listed = later.get("both_ways")
+            listed = newer_fields.get("both_ways")
             both_ways = frozenset(ip_network(str(each)) for each in listed) if isinstance(listed, list) else frozenset()
             return LocalShares(read_shares(ipv4), networks, for_all, both_ways)
     raise ValueError("no shared subnets")
@@ -94,8 +95,12 @@ def read_network(text: str) -> IPv4Network | IPv6Network:
 
 def _read_range(text: str, network: IPv4Network | IPv6Network) -> IPv4Network:
     """Parse the mapped subnet that the user has chosen for `network`. Raises `LocalError` (`bad-argument`)."""
-    found = read_network(text)
-    if isinstance(found, IPv4Network) and isinstance(network, IPv4Network) and found.prefixlen == network.prefixlen:
-        return found
+    mapped_subnet = read_network(text)
+    if (
+        isinstance(mapped_subnet, IPv4Network)
+        and isinstance(network, IPv4Network)
+        and mapped_subnet.prefixlen == network.prefixlen
+    ):
+        return mapped_subnet
     hint = f"choose an IPv4 network with /{network.prefixlen}" if network.version == 4 else "share it without --as"
-    raise LocalError("bad-argument", f"{found} cannot be the mapped subnet of {network}", hint)
+    raise LocalError("bad-argument", f"{mapped_subnet} cannot be the mapped subnet of {network}", hint)

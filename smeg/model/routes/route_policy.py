@@ -37,8 +37,8 @@ class PrefixFilter:
     def passes(self, prefix: IPv4Network | IPv6Network) -> bool:
         rules = [rule for rule in self.rules if rule.prefix.version == prefix.version]
         containing = (rule for rule in rules if rule.prefix.prefixlen <= prefix.prefixlen)
-        found = next((rule.passes for rule in containing if prefix.network_address in rule.prefix), None)
-        return not any(rule.passes for rule in rules) if found is None else found
+        verdict = next((rule.passes for rule in containing if prefix.network_address in rule.prefix), None)
+        return not any(rule.passes for rule in rules) if verdict is None else verdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class MeshPolicy:
     """The policy for one mesh."""
 
     bridge: bool = False
-    """Whether this node advertises the mesh to its other bridged meshes, and those to the mesh."""
+    """Whether this node routes between this mesh and its other bridged meshes."""
     accept_defaults: bool = False
     """Whether to use a default route through an exit of the mesh."""
     imports: PrefixFilter = PrefixFilter()
@@ -62,7 +62,7 @@ class MeshPolicy:
 
 
 def names_exit(text: str, node: str, name: str) -> bool:
-    """Whether a text is this name, this id, or the id prefix that `smeg-cli members` shows."""
+    """Whether `text` is the node's name, its id `node`, or the id prefix that `smeg-cli members` shows."""
     if len(text) == len(node):
         # A member must not take the place of an exit by using its id as a name.
         return text == node
@@ -106,7 +106,7 @@ class RoutePolicy:
 
     @property
     def forwards_for_others(self) -> bool:
-        """Whether others use this node to reach something else."""
+        """Whether this node is an exit, a subnet router or a bridge."""
         policies = self.general, *self.meshes.values()
         return bool(self.behind or self.shares) or any(policy.bridge for policy in policies)
 

@@ -40,10 +40,10 @@ MIN_PREFIX_LENGTH = 8
 MIN_AUTO_RANGE_LENGTH = 24
 """The shortest prefix of a subnet that is given a range automatically."""
 FIRST_RANGE = 128
-"""The third octet of the first range. The addresses below are those of members."""
+"""The third octet of the first range. Lower addresses are for members."""
 LAST_RANGE = 191
-"""The addresses above are those of devices."""
-_RANGES = LAST_RANGE - FIRST_RANGE + 1
+"""The third octet of the last range. Higher addresses are for devices."""
+_RANGE_COUNT = LAST_RANGE - FIRST_RANGE + 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,21 +99,21 @@ class _ShareFields(Struct):
 @reads_json(LABEL, list[_ShareFields], otherwise=())
 def read_body(listed: list[_ShareFields]) -> tuple[Share, ...]:
     """The inverse of `body`."""
-    return _shares(listed)
+    return _parse_shares(listed)
 
 
 def read_shares(value: object) -> tuple[Share, ...]:
     """Read a list of `Share.fields`. Raises `ValueError`."""
-    return _shares(msgspec.convert(value, list[_ShareFields]))
+    return _parse_shares(msgspec.convert(value, list[_ShareFields]))
 
 
-def _shares(listed: list[_ShareFields]) -> tuple[Share, ...]:
+def _parse_shares(listed: list[_ShareFields]) -> tuple[Share, ...]:
     if len(listed) > MAX_SHARES:
         raise ValueError(f"shared networks are a list of at most {MAX_SHARES}")
-    return tuple(map(_share, listed))
+    return tuple(map(_parse_share, listed))
 
 
-def _share(fields: _ShareFields) -> Share:
+def _parse_share(fields: _ShareFields) -> Share:
     mapped_subnet = IPv4Network(fields.range) if isinstance(fields.range, str) else fields.range
     share = Share(IPv4Network(fields.network), fields.site, mapped_subnet, fields.translated, fields.both_ways)
     if share.network.prefixlen < MIN_PREFIX_LENGTH or not is_label(share.site) or not _has_valid_range(share):
@@ -130,7 +130,7 @@ def _has_valid_range(share: Share) -> bool:
 
 
 def check_shareable(network: IPv4Network | IPv6Network, site: str) -> None:
-    """Raises `LocalError` (`bad-argument`) if nobody can share this."""
+    """Raises `LocalError` (`bad-argument`) if the subnet is too wide, or the site is no DNS label."""
     if network.prefixlen < MIN_PREFIX_LENGTH:
         hint = "to carry the internet traffic of others, run `smeg-cli exit offer`"
         raise LocalError(
@@ -143,18 +143,18 @@ def check_shareable(network: IPv4Network | IPv6Network, site: str) -> None:
 
 
 def may_share(grant: Grant, share: Share) -> bool:
-    """Whether a certificate allows its holder to share this."""
+    """Whether a certificate allows its holder to share this subnet, and its range if the user has chosen one."""
     networks = (share.network, share.range) if isinstance(share.range, IPv4Network) else (share.network,)
     return all(any(map(network.subnet_of, grant.prefixes)) for network in map(ipv4.mapped, networks))
 
 
 def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
     """Whether all members need IPv4 addresses, because a device has one, or because a member that may share networks
-    has published the annex. With an empty list it only asks for IPv4."""
+    has published the annex. An empty list there only asks for IPv4."""
     if has_numbered_devices(members, annexes):
         return True
-    asking = (members.get(node) for node, annex in labelled(annexes, LABEL).items() if annex.body)
-    return any(may_ask_for_ipv4(member.certified.grant) for member in asking if member is not None)
+    authors = (members.get(node) for node, annex in labelled(annexes, LABEL).items() if annex.body)
+    return any(may_ask_for_ipv4(member.certified.grant) for member in authors if member is not None)
 
 
 def may_ask_for_ipv4(grant: Grant) -> bool:
@@ -162,7 +162,9 @@ def may_ask_for_ipv4(grant: Grant) -> bool:
     return any(prefix.overlaps(ipv4.ALL_IPV4) for prefix in grant.prefixes)
 
 
-def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, tuple[Share, ...]]:
+def allowed_shares(
+    members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
+) -> dict[NodeKey, tuple[Share, ...]]:
     """The subnets that each member shares, as far as its certificate allows them."""
     found: dict[NodeKey, tuple[Share, ...]] = {}
     for node in sorted(node for node in labelled(annexes, LABEL) if node in members):
@@ -176,12 +178,12 @@ def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> 
     return found
 
 
-def reached(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> tuple[Share, ...]:
+def routable_shares(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> tuple[Share, ...]:
     """The subnets to which this host still has a route. `lost` has the others, as IPv4-mapped prefixes."""
     return tuple(share for share in wanted if ipv4.mapped(share.network) not in lost)
 
 
-def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
+def range_holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
     """The site and network that has each range. If two members publish the same range, `seniority` decides."""
     found: dict[Range, Location] = {}
     by_key = (share for node in sorted(shared) for share in shared[node] if share.range)
@@ -220,8 +222,8 @@ def _free_range(share: Share, taken: Container[Range]) -> int:
     """
     name = f"{share.site} {share.network}".encode()
     first = blake2b(name, digest_size=1, person=b"smeg-ipv4-range").digest()[0]
-    drawn = (first, *blake2b(name, person=b"smeg-ipv4-range").digest(), *range(_RANGES))
-    sequence = (FIRST_RANGE + each % _RANGES for each in drawn)
+    candidates = (first, *blake2b(name, person=b"smeg-ipv4-range").digest(), *range(_RANGE_COUNT))
+    sequence = (FIRST_RANGE + each % _RANGE_COUNT for each in candidates)
     return next((number for number in sequence if number not in taken), 0)
 
 
@@ -248,7 +250,7 @@ def first_sites(shared: Mapping[NodeKey, Collection[Share]]) -> dict[IPv4Network
 
 
 def held_range(mesh: IPv4Network, share: Share, holders: Mapping[Range, Location]) -> IPv4Network | None:
-    """The same as `range_of`, but None if another site keeps the range."""
+    """Like `range_of`, but None if another site has won the range."""
     return range_of(mesh, share) if holders.get(share.range) == share.location else None
 
 
@@ -256,7 +258,7 @@ def routes(
     mesh: IPv4Network,
     own: NodeKey,
     shared: Mapping[NodeKey, Collection[Share]],
-    reached: Callable[[NodeKey], bool],
+    is_reachable: Callable[[NodeKey], bool],
     before: Mapping[IPv4Network, NodeKey],
     stopped: Container[NodeKey] = (),
 ) -> dict[IPv4Network, NodeKey]:
@@ -269,7 +271,7 @@ def routes(
     """
     chosen = {}
     for network, both_ways in _routers(mesh, own, shared).items():
-        alive = [node for node in both_ways if reached(node)]
+        alive = [node for node in both_ways if is_reachable(node)]
         running = [node for node in alive if node not in stopped] or alive
         candidates = [node for node in running if both_ways[node]] or running
         if candidates:
@@ -282,7 +284,7 @@ def _routers(
     mesh: IPv4Network, own: NodeKey, shared: Mapping[NodeKey, Collection[Share]]
 ) -> dict[IPv4Network, dict[NodeKey, bool]]:
     """For each prefix that `own` does not share itself: its routers, and whether each shares it both ways."""
-    ranges = holders(shared)
+    ranges = range_holders(shared)
     routers: dict[IPv4Network, dict[NodeKey, bool]] = {}
     first_site = first_sites(shared)
     for node in sorted(shared.keys() - {own}):

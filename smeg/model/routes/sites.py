@@ -20,30 +20,30 @@ class Sites(Struct, frozen=True):
     first_sites: Mapping[IPv4Network, str]
     """The site to which the real addresses of each shared subnet lead."""
 
-    def in_range(self, machine: SubnetHost) -> IPv4Address | None:
-        """The address of a machine in the range of its site. None if its network has no range."""
-        for (site, network), mesh_range in self.ranges.items():
-            if site == machine.site and machine.address in network:
-                return mesh_range[int(machine.address) - int(network.network_address)]
+    def in_range(self, host: SubnetHost) -> IPv4Address | None:
+        """The address of a host in the range of its site. None if its subnet has no range."""
+        for (site, network), mapped_subnet in self.ranges.items():
+            if site == host.site and host.address in network:
+                return mapped_subnet[int(host.address) - int(network.network_address)]
         return None
 
-    def address_of(self, machine: SubnetHost) -> IPv4Address | None:
-        """The address in the range, or else the real address. None if neither leads to the machine's site."""
-        if (mapped := self.in_range(machine)) is not None:
+    def address_of(self, host: SubnetHost) -> IPv4Address | None:
+        """The address at which members reach a host: the mapped one, or else the real one if that leads to its site."""
+        if (mapped := self.in_range(host)) is not None:
             return mapped
-        containing = [network for network in self.first_sites if machine.address in network]
+        containing = [network for network in self.first_sites if host.address in network]
         narrowest = max(containing, key=lambda network: network.prefixlen, default=None)
-        return machine.address if narrowest is not None and self.first_sites[narrowest] == machine.site else None
+        return host.address if narrowest is not None and self.first_sites[narrowest] == host.site else None
 
     @property
     def names(self) -> list[str]:
         return sorted({*(site for site, _ in self.ranges), *self.first_sites.values()})
 
     def hosts_at(self, address: IPv4Address) -> list[SubnetHost]:
-        """The machines that members can reach and that have this address, either at their site or in its range."""
+        """The reachable hosts that have this real address or, if there are none, this mapped address."""
         candidates = (SubnetHost(site, address) for site in self.names)
         return [each for each in candidates if self.address_of(each) is not None] or [
-            SubnetHost(site, network[int(address) - int(mesh_range.network_address)])
-            for (site, network), mesh_range in self.ranges.items()
-            if address in mesh_range
+            SubnetHost(site, network[int(address) - int(mapped_subnet.network_address)])
+            for (site, network), mapped_subnet in self.ranges.items()
+            if address in mapped_subnet
         ]

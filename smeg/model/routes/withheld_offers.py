@@ -35,23 +35,23 @@ def body(withheld: Withheld) -> bytes:
     """The body of the annex. Many offers have the same reason, so each reason is written once."""
     networks: dict[str, list[str]] = {}
     for prefix in sorted(withheld)[:MAX_OFFERS]:
-        networks.setdefault(_legible(withheld[prefix]), []).append(str(ipv4.unmapped(prefix)))
+        networks.setdefault(_sanitised(withheld[prefix]), []).append(str(ipv4.unmapped(prefix)))
     return orjson.dumps([{"reason": why, "networks": each} for why, each in networks.items()]) if networks else b""
 
 
-class _Group(Struct):
+class _OffersWithReason(Struct):
     reason: str
     networks: list[str]
 
 
-@reads_json(LABEL, list[_Group], otherwise={})
-def read_body(groups: list[_Group]) -> Withheld:
+@reads_json(LABEL, list[_OffersWithReason], otherwise={})
+def read_body(groups: list[_OffersWithReason]) -> Withheld:
     """The inverse of `body`."""
     entries = ((network, group.reason) for group in groups for network in group.networks)
-    return {ipv4.read(network.partition("%")[0]): _legible(why) for network, why in islice(entries, MAX_OFFERS)}
+    return {ipv4.read(network.partition("%")[0]): _sanitised(why) for network, why in islice(entries, MAX_OFFERS)}
 
 
-def _legible(reason: str) -> str:
+def _sanitised(reason: str) -> str:
     return short_line(reason, MAX_REASON_CHARACTERS) or "it has given no reason"
 
 

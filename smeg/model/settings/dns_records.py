@@ -26,11 +26,12 @@ MAX_INSIDE_LENGTH = 127
 """Characters of a name before the mesh's zone."""
 WILDCARD = "*."
 DNS_PORT, MAX_PORT = 53, 65535
-_MACHINE_LABEL = re.compile(r"[0-9]{1,3}(-[0-9]{1,3}){3}")
+_SUBNET_HOST_LABEL = re.compile(r"[0-9]{1,3}(-[0-9]{1,3}){3}")
+"""A label like `192-168-1-20`. Such labels are reserved for the hosts in shared subnets."""
 
 
 class SubnetHost(Struct, frozen=True):
-    """A host in a shared subnet: the subnet's named location, and the host's real address there."""
+    """A host in a shared subnet. `site` names the subnet's location, and `address` is the real address there."""
 
     site: str
     address: IPv4Address
@@ -41,13 +42,13 @@ class DnsServer(Struct, frozen=True):
     port: int = DNS_PORT
 
     def text(self, member_name: Callable[[NodeKey], str]) -> str:
-        """The server as `name forward` takes it."""
+        """Format the server as an argument of `smeg-cli name forward`."""
         host = str(self.host.address) if isinstance(self.host, SubnetHost) else member_name(self.host)
         return host if self.port == DNS_PORT else f"{host}:{self.port}"
 
 
 class SplitDnsOptions(Struct, frozen=True):
-    """The options of a split DNS domain that release 1.4 does not know. `split_dns_options.py` stores them."""
+    """The options of a split DNS domain. They are stored apart from its record: see `split_dns_options.py`."""
 
     port: int = DNS_PORT
     """The port of the first server."""
@@ -60,7 +61,7 @@ class DnsRecord(Struct, frozen=True):
     key: str
     target: NodeKey | SubnetHost
     is_forwarded: bool = False
-    """Whether the target is the DNS server for the name and for all names below it."""
+    """Whether this is a split DNS domain: the target is the DNS server for the name and for all names below it."""
     forwarding: SplitDnsOptions = SplitDnsOptions()
 
     @property
@@ -75,7 +76,7 @@ class DnsRecord(Struct, frozen=True):
 
     @property
     def is_exact(self) -> bool:
-        """Whether this is a single name, which a hosts file can have."""
+        """Whether this is neither a wildcard nor a split DNS domain, so that /etc/hosts can express it."""
         return not self.is_forwarded and not self.key.startswith(WILDCARD)
 
     @property
@@ -87,8 +88,8 @@ class DnsRecord(Struct, frozen=True):
 class DnsRecords:
     """The records of one mesh."""
 
-    def __init__(self, names: Iterable[DnsRecord] = ()) -> None:
-        self.by_key = {each.key: each for each in sorted(names, key=lambda each: each.key)}
+    def __init__(self, records: Iterable[DnsRecord] = ()) -> None:
+        self.by_key = {each.key: each for each in sorted(records, key=lambda each: each.key)}
 
     @cached_property
     def labels(self) -> Mapping[str, DnsRecord]:
@@ -105,20 +106,20 @@ class DnsRecords:
         return frozenset(parent for key in self.by_key for parent in with_parents(key.partition(".")[2]))
 
     def external_domains(self) -> list[str]:
-        """The external domains, for their limit. `wiki.example.org` and `git.example.org` count as one."""
+        """The distinct external domains, whose number is limited. `a.example.org` and `b.example.org` count as one."""
         return outermost(
             each.base.partition(".")[2] if each.is_exact and each.base.count(".") > 1 else each.base
             for each in self.outside
         )
 
     def covering(self, key: str) -> DnsRecord | None:
-        """The name with this key, or else the closest wildcard or split DNS domain above it."""
+        """The record with this key, or else the closest wildcard or split DNS domain above it."""
         if key in self.by_key:
             return self.by_key[key]
         may_match_wildcard = True
         for name in with_parents(key):
             label, _, parent = name.partition(".")
-            may_match_wildcard = may_match_wildcard and "_" not in label and not _MACHINE_LABEL.fullmatch(label)
+            may_match_wildcard = may_match_wildcard and "_" not in label and not _SUBNET_HOST_LABEL.fullmatch(label)
             if may_match_wildcard and WILDCARD + parent in self.by_key:
                 return self.by_key[WILDCARD + parent]
             if parent in self.by_key and self.by_key[parent].is_forwarded:
@@ -142,8 +143,8 @@ def full_name(key: str, mesh_zone: str) -> str:
 
 
 def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
-    """The key of a name that a user has typed. `mesh_labels` are the name and the id of the mesh, and `zone` is this
-    host's `dnsZone`. Raises `ValueError`, which says what is wrong."""
+    """Convert a name that a user has typed to its key. `mesh_labels` are the name and the id of the mesh, and `zone` is
+    this host's `dnsZone`. Raises `ValueError`, which says what is wrong."""
     text = text.strip()
     wildcard = WILDCARD if text.startswith(WILDCARD) else ""
     name = domain(text.removeprefix(wildcard))
@@ -158,12 +159,12 @@ def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
 
 
 def checked_key(key: str) -> str:
-    """Raises `ValueError` unless this is a key in its only valid spelling."""
+    """Return `key` if it is in canonical form. Raises `ValueError` otherwise."""
     base = key.removeprefix(WILDCARD)
     if base != (f"{external_domain(base)}." if key.endswith(".") else domain(base)):
         raise ValueError("is not written in lower case and ASCII")
     if not key.endswith(".") and len(key) > MAX_INSIDE_LENGTH:
         raise ValueError(f"has more than {MAX_INSIDE_LENGTH} characters before the zone of the mesh")
-    if not key.endswith(".") and _MACHINE_LABEL.fullmatch(key.partition(".")[0]):
+    if not key.endswith(".") and _SUBNET_HOST_LABEL.fullmatch(key.partition(".")[0]):
         raise ValueError("has the form that is reserved for the machines in shared subnets")
     return key

@@ -12,6 +12,7 @@ from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
+from smeg.model.membership.annex_table import Annexes
 from smeg.model.tracked_map import changed_keys
 from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
 from smeg.problems.nftables import nft_remedy
@@ -22,7 +23,6 @@ SETTING = "rules"
 LABEL = "rules"
 """The label of the annex."""
 MAX_PROBLEM_CHARACTERS = 200
-Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
 class FallbackPolicy(Enum):
@@ -45,18 +45,18 @@ _FALLBACK_PROBLEMS = {
 """The problem kind, and the phrase for its message."""
 
 
-def enforcement_problems(version: int, error: str, instead: FallbackPolicy) -> list[Problem]:
-    """The problem, if any, after the rules of this version were to be loaded. In a mesh without rules, it is no problem
-    that a host allows everybody."""
-    if not error or (not version and instead in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)):
+def enforcement_problems(version: int, error: str, fallback: FallbackPolicy) -> list[Problem]:
+    """The problem to report if loading the rules of this `version` has failed with `error`. Version 0 means that the
+    mesh has no rules, so a host that allows everybody has no problem."""
+    if not error or (not version and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)):
         return []
-    kind, state = _FALLBACK_PROBLEMS[instead]
+    kind, state = _FALLBACK_PROBLEMS[fallback]
     failed = "load the mesh's access rules" if version else "change its nftables table"
     return [kind.problem(f"this host {state}, because it cannot {failed}: {error}", nft_remedy(error))]
 
 
 def body(version: int, problem: str) -> bytes:
-    """Empty if the mesh has no rules and the host has no problem."""
+    """The body of the annex. Empty if the mesh has no rules and the host has no problem."""
     if problem:
         return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS]})
     return orjson.dumps({"version": version}) if version else b""
@@ -80,7 +80,7 @@ def read_body(annexes: Mapping[str, Annex]) -> tuple[int, str]:
 def differ_only_in_reports(before: Annexes, after: Annexes) -> bool:
     """Whether only annexes with `LABEL` differ. After new rules, every member publishes one."""
 
-    def others(annexes: Annexes, author: NodeKey) -> dict[str, Annex]:
+    def other_annexes(annexes: Annexes, author: NodeKey) -> dict[str, Annex]:
         return {label: annex for label, annex in annexes.get(author, {}).items() if label != LABEL}
 
-    return all(others(before, author) == others(after, author) for author in changed_keys(before, after))
+    return all(other_annexes(before, author) == other_annexes(after, author) for author in changed_keys(before, after))

@@ -1,6 +1,7 @@
 """Merges the versions of a mesh-wide setting: a multi-value register (CRDT) with a last-writer-wins tie-break.
 
-1. Only *changes* by admins compete. A *copy*, which a daemon re-signs for release 1.2, stands for its original change.
+1. Only *changes* by admins compete. Release 1.2 simply takes the highest number, so a daemon re-signs the winner
+   under a higher number. Such a *copy* stands for its original change.
 2. A *trial* (a commit-confirmed change) that has timed out is ignored, as if it had never been signed.
 3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
 4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses.
@@ -17,7 +18,7 @@ from functools import cached_property
 from msgspec import Struct
 
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
-from smeg.documents.signed_settings import Setting, versions
+from smeg.documents.signed_settings import Setting, complete_versions
 from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_versions import Version, join_vector, read_versions
@@ -63,13 +64,13 @@ class MergedState:
         self._clock = clock
 
     def with_checked_times(self, in_future: dict[ChangeId, bool]) -> MergedState:
-        """The state if admins had signed these verdicts on timestamps, ignoring this host's clock."""
+        """Preview the state after admins have signed which changes were `in_future`, ignoring this host's clock."""
         other = MergedState(self.name, self.settings, self._removals, replace(self._clock, in_future=frozenset()))
         other.in_future = in_future
         return other
 
     def without_trials(self) -> MergedState:
-        """The state once the current trials have timed out."""
+        """Preview the state after all current trials have timed out."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if summary(each.setting).until}
         return MergedState(
             self.name, self.settings, self._removals, replace(self._clock, expired_trials=frozenset(trials))
@@ -91,13 +92,13 @@ class MergedState:
         for version in self.versions:
             if (change := version.change) is None:
                 continue
-            known = found.get(change.id)
-            if known is None or known.change.at < change.at:
+            earlier = found.get(change.id)
+            if earlier is None or earlier.change.at < change.at:
                 found[change.id] = ChangeVersion(change, version.setting)
             elif change.is_legacy:
                 # The vector of a release 1.2 change is an estimate. Join it with the estimate in the copy.
-                seen = join_vector([*known.change.seen.items(), *change.seen.items()])
-                found[change.id] = replace(known, change=replace(known.change, seen=seen))
+                seen = join_vector([*earlier.change.seen.items(), *change.seen.items()])
+                found[change.id] = replace(earlier, change=replace(earlier.change, seen=seen))
         return found
 
     @cached_property
@@ -117,7 +118,7 @@ class MergedState:
         return sorted(concurrent, key=self._rank, reverse=True)
 
     def _is_ended_trial(self, version: ChangeVersion) -> bool:
-        """Whether a change is a trial that has timed out here, or that the signer of another change already knew."""
+        """Whether a change is a trial that has timed out here, or was ended by a version whose signer had seen it."""
         if not summary(version.setting).until:
             return False
         id_ = version.change.id
@@ -149,8 +150,8 @@ class MergedState:
         if self.winner is None:
             return []
         in_force = summary(self.winner.setting).content
-        lasting = (each for each in self.concurrent if not summary(each.setting).until)
-        return [each for each in lasting if summary(each.setting).content != in_force]
+        permanent = (each for each in self.concurrent if not summary(each.setting).until)
+        return [each for each in permanent if summary(each.setting).content != in_force]
 
     @cached_property
     def disputed(self) -> int:
@@ -171,7 +172,7 @@ class MergedState:
 
     @property
     def is_legacy_compatible(self) -> bool:
-        """Whether the highest number is that of the winner alone. Release 1.2 then comes to the same result."""
+        """Whether only the winner has the highest number, so that release 1.2 picks the same version."""
         highest_versions = [each for each in self.versions if each.number == self.highest_number]
         if self.winner is None:
             return not any(each.setting.value for each in highest_versions)
@@ -183,7 +184,7 @@ def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO
     """The merged state of each setting, by name."""
     listed = list(documents)
     removals = [each for each in listed if isinstance(each, AdminChange) and not each.appoints]
-    return {name: MergedState(name, settings, removals, clock) for name, settings in versions(listed).items()}
+    return {name: MergedState(name, each, removals, clock) for name, each in complete_versions(listed).items()}
 
 
 def merged_state_of(name: str, documents: Iterable[AdminDocument]) -> MergedState:

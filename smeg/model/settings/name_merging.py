@@ -1,9 +1,9 @@
 """Serialises the setting with a mesh's DNS records, and merges concurrent versions name by name (a remove-wins map).
 
-A version holds a *decision* for each name: its target, or a tombstone. A decision stays until an admin who has seen it
-overwrites it. Among concurrent decisions a tombstone wins, and otherwise the later one.
+A version holds the latest write to each name: a record, or a tombstone. A write stays until an admin who has seen it
+overwrites it. Among concurrent writes a tombstone wins, and otherwise the later one.
 
-The value is compressed JSON. It lists each admin and each target once, and the decisions refer to these lists by index.
+The value is compressed JSON. It lists each admin and each target once, and the writes refer to these lists by index.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from msgspec import Meta, Struct
 
 from smeg.dns_labels import label
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.documents.version_vectors import ChangeId, has_seen
 from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost, checked_key
 from smeg.model.settings.merged_state import ChangeVersion
@@ -32,16 +32,15 @@ MAX_REMOVED = 256
 """Tombstones that a version keeps, so that they win against the changes of a partitioned admin."""
 MAX_UNPACKED = 1024 * 1024
 """In bytes."""
-_KEY_BYTES = 32
 _Index = Annotated[int, Meta(ge=0)]
 OptionsByWrite = Mapping[tuple[str, ChangeId], SplitDnsOptions]
-"""The options of split DNS domains, by the key and the change id of their decisions."""
+"""The options of split DNS domains, by the key and the change id of their writes."""
 
 
 class RecordWrite(Struct, frozen=True):
     key: str
-    name: DnsRecord | None
-    """None if the name was removed."""
+    record: DnsRecord | None
+    """None for a tombstone."""
     change: ChangeId
     at: int
     """In seconds since 1970."""
@@ -49,9 +48,9 @@ class RecordWrite(Struct, frozen=True):
 
 class MergedNames(Struct, frozen=True):
     writes: Mapping[str, RecordWrite]
-    """The winning decision for each key."""
+    """The winning write for each key."""
     lost: frozenset[str]
-    """The keys for which a different concurrent decision has lost."""
+    """The keys for which a different concurrent write has lost."""
     is_complete: bool
     """False if a version could not be read."""
 
@@ -78,49 +77,50 @@ class _Value(Struct):
 
 
 def records_in(writes: Iterable[RecordWrite]) -> DnsRecords:
-    return DnsRecords(each.name for each in writes if each.name is not None)
+    return DnsRecords(each.record for each in writes if each.record is not None)
 
 
-def merge(concurrent: Sequence[ChangeVersion], forwardings: OptionsByWrite) -> MergedNames:
-    versions = [(each.change, read) for each in concurrent if (read := unpack(each.setting.value)) is not None]
+def merge(concurrent: Sequence[ChangeVersion], options: OptionsByWrite) -> MergedNames:
+    versions = [(each.change, writes) for each in concurrent if (writes := unpack(each.setting.value)) is not None]
     surviving: defaultdict[str, list[RecordWrite]] = defaultdict(list)
     for _, writes in versions:
-        for key, each in writes.items():
-            if all(theirs.get(key) == each or not has_seen(change.seen, each.change) for change, theirs in versions):
-                surviving[key].append(_with_forwarding(each, forwardings))
-    winners = {key: max(found, key=_rank) for key, found in surviving.items()}
-    lost = frozenset(key for key, found in surviving.items() if any(each.name != winners[key].name for each in found))
-    return MergedNames(winners, lost, is_complete=len(versions) == len(concurrent))
+        for key, write in writes.items():
+            # A write is overwritten if the signer of any version had seen it, and that version does not repeat it.
+            if not any(has_seen(change.seen, write.change) and other.get(key) != write for change, other in versions):
+                surviving[key].append(_with_options(write, options))
+    winners = {key: max(writes, key=_rank) for key, writes in surviving.items()}
+    lost = (key for key, writes in surviving.items() if any(each.record != winners[key].record for each in writes))
+    return MergedNames(winners, frozenset(lost), is_complete=len(versions) == len(concurrent))
 
 
-def _with_forwarding(decision: RecordWrite, forwardings: OptionsByWrite) -> RecordWrite:
-    name, forwarding = decision.name, forwardings.get((decision.key, decision.change))
-    if name is None or not name.is_forwarded or forwarding is None:
-        return decision
-    return replace(decision, name=replace(name, forwarding=forwarding))
+def _with_options(write: RecordWrite, all_options: OptionsByWrite) -> RecordWrite:
+    record, options = write.record, all_options.get((write.key, write.change))
+    if record is None or not record.is_forwarded or options is None:
+        return write
+    return replace(write, record=replace(record, forwarding=options))
 
 
-def _rank(decision: RecordWrite) -> tuple[bool, int, ChangeId]:
-    return decision.name is None, decision.at, decision.change
+def _rank(write: RecordWrite) -> tuple[bool, int, ChangeId]:
+    return write.record is None, write.at, write.change
 
 
 def pack(writes: Mapping[str, RecordWrite]) -> bytes:
-    """The value of a version. It leaves out the oldest removals."""
-    removals = sorted((each for each in writes.values() if each.name is None), key=_rank)[-MAX_REMOVED:]
+    """Serialise the writes, with at most the `MAX_REMOVED` newest tombstones."""
+    tombstones = sorted((each for each in writes.values() if each.record is None), key=_rank)[-MAX_REMOVED:]
     admins: dict[bytes, int] = {}
     targets: dict[PackedTarget, int] = {}
     rows = []
-    for each in (*(each for each in writes.values() if each.name is not None), *removals):
-        (admin, version), name = each.change, each.name
-        target = None if name is None else targets.setdefault(packed_target(name.target), len(targets))
-        is_forwarded = name is not None and name.is_forwarded
+    for each in (*(each for each in writes.values() if each.record is not None), *tombstones):
+        (admin, version), record = each.change, each.record
+        target = None if record is None else targets.setdefault(packed_target(record.target), len(targets))
+        is_forwarded = record is not None and record.is_forwarded
         rows.append(_Row(each.key, target, is_forwarded, admins.setdefault(admin, len(admins)), version, each.at))
     return zlib.compress(msgspec.json.encode(_Value(list(admins), list(targets), rows)))
 
 
 @lru_cache(maxsize=16)
 def unpack(value: bytes) -> Mapping[str, RecordWrite] | None:
-    """The decisions in a version, by key. None if the version cannot be read."""
+    """The writes in a version, by key. None if the version cannot be read."""
     try:
         content = msgspec.convert(parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)), _Value)
         targets = [read_target(each) for each in content.targets]
@@ -145,6 +145,6 @@ def packed_target(target: NodeKey | SubnetHost) -> PackedTarget:
 
 def read_target(target: PackedTarget) -> NodeKey | SubnetHost:
     """Raises `ValueError`."""
-    if len(target.member) == _KEY_BYTES:
+    if len(target.member) == KEY_BYTES:
         return NodeKey(target.member)
     return SubnetHost(label(target.site), IPv4Address(target.address))

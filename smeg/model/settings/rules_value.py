@@ -18,10 +18,10 @@ from smeg.model.settings.enforced_rules import SETTING
 from smeg.untrusted_json import parse_json
 
 MAX_UNPACKED = 2 * 1024 * 1024
-"""In bytes: eight times the longest text."""
-_LATEST_END = 253_370_764_800
+"""The limit for a decompressed value, in bytes: eight times the longest rules text."""
+_MAX_DEADLINE = 253_370_764_800
 """The latest end of a trial: the year 9999, which can still be shown as a date."""
-_LAST_LINE = re.compile(r"\n# version: [0-9]+\n\Z")
+_VERSION_COMMENT = re.compile(r"\n# version: [0-9]+\n\Z")
 
 
 class Summary(Struct, frozen=True):
@@ -31,14 +31,15 @@ class Summary(Struct, frozen=True):
     """The end of the trial, in seconds since 1970; 0 if it is no trial."""
 
 
-def end_of_trial(signed: int) -> int:
-    """The signed end of a trial as a time that can be shown; 0 for no trial. An impossible end does not make the rules
-    invalid, because earlier releases accept it, and all members have to enforce the same rules."""
-    return min(max(signed, 1), _LATEST_END) if signed else 0
+def end_of_trial(deadline: int) -> int:
+    """Clamp a trial's deadline to a time that can be shown as a date; 0 for no trial. An absurd deadline must not
+    invalidate the rules: earlier releases accept it, and all members have to enforce the same rules."""
+    return min(max(deadline, 1), _MAX_DEADLINE) if deadline else 0
 
 
 def summary(setting: Setting) -> Summary:
-    """For other settings than the access rules, the content is the value, and there are no trials."""
+    """Summarise a version. For other settings than the access rules, the content is the value, and there is no
+    trial."""
     return _summary_of_rules(setting.value) if setting.name == SETTING else Summary(setting.value)
 
 
@@ -48,7 +49,7 @@ def _summary_of_rules(value: bytes) -> Summary:
         content = parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED))
         match content:
             case {"text": str(text), "names": dict(names), "until": int(until)}:
-                rules = orjson.dumps([_LAST_LINE.sub("", text), names], option=orjson.OPT_SORT_KEYS)
+                rules = orjson.dumps([_VERSION_COMMENT.sub("", text), names], option=orjson.OPT_SORT_KEYS)
                 return Summary(blake2b(rules).digest(), end_of_trial(until))
     except (zlib.error, ValueError, TypeError):
         # The value is empty (no rules), or damaged (deny all).

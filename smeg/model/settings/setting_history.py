@@ -27,12 +27,12 @@ MemberName = Callable[[NodeKey], str]
 class HistoryLine(Struct, frozen=True):
     signed_version: Setting
     detail: str
-    about: bytes = b""
-    """The key of the member or device, or the prefix of a token's hash. Empty for the whole mesh."""
+    subject: bytes = b""
+    """The key of the line's subject: a member's or device's key, or a token's hash prefix. Empty for the mesh."""
     name: str = ""
-    """The name of `about`, if that is no member."""
-    change: tuple[int, int] | None = None
-    """The time and the number of the change, if it may be older than the version in which it is signed."""
+    """The name of the subject, if that is a device."""
+    time_and_number: tuple[int, int] | None = None
+    """Of the original change, if that may be older than `signed_version`."""
 
 
 def generic_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
@@ -50,55 +50,55 @@ def ipv4_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator
 
 
 def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
-    """Each line has all tags that the member, the device or the token had then."""
+    """A line for each version that is no re-signed copy, with all tags of the member, device or token."""
     for each in versions:
-        owner, found = tags.owner_of(each.name), signed_tags(each.value)
+        owner, granted = tags.owner_of(each.name), signed_tags(each.value)
         if owner and (each.causal_context is None or each.causal_context.original is None):
-            detail = f"tags: {', '.join(sorted(found))}" if found else "no tags"
+            detail = f"tags: {', '.join(sorted(granted))}" if granted else "no tags"
             detail = f"for one of its devices, {detail}" if tags.is_device_setting(each.name) else detail
             yield HistoryLine(each, detail, owner)
 
 
 def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
-    """A line for each write to a DNS record (a *decision*) that a stored version still contains.
+    """A line for each write to a DNS record that a stored version still contains.
 
-    A version repeats the decisions of other admins, but does not prove who made them. So a line names the admin of a
-    decision only if that admin has signed a version with it. Otherwise it names the first admin that has repeated it.
+    A version repeats the writes of other admins, but does not prove who made them. So a line names the author of a
+    write only if that admin has signed a version with it. Otherwise it names the first admin that has repeated it.
     """
     containing: defaultdict[RecordWrite, list[Setting]] = defaultdict(list)
     for version in reversed(versions):
-        for decision in (unpack(version.value) or {}).values():
-            containing[decision].append(version)
-    for decision, found in containing.items():
-        (admin, number), detail = decision.change, _describe(decision, member_name)
-        if original := next((each for each in found if each.by == admin), None):
-            yield HistoryLine(original, detail, change=(decision.at, number))
+        for write in (unpack(version.value) or {}).values():
+            containing[write].append(version)
+    for write, carriers in containing.items():
+        (admin, number), detail = write.change, _describe(write, member_name)
+        if original := next((each for each in carriers if each.by == admin), None):
+            yield HistoryLine(original, detail, time_and_number=(write.at, number))
         else:
-            yield HistoryLine(found[0], f"{detail}, signed again")
+            yield HistoryLine(carriers[0], f"{detail}, signed again")
 
 
-def _describe(decision: RecordWrite, member_name: MemberName) -> str:
-    name, record = decision.key.removesuffix("."), decision.name
+def _describe(write: RecordWrite, member_name: MemberName) -> str:
+    name, record = write.key.removesuffix("."), write.record
     if record is None:
         return f"{name} is removed"
     target = record.target
-    place = f"{target.address} at {target.site}" if isinstance(target, SubnetHost) else member_name(target)
-    return f"{name} is forwarded to {place}" if record.is_forwarded else f"{name} leads to {place}"
+    destination = f"{target.address} at {target.site}" if isinstance(target, SubnetHost) else member_name(target)
+    return f"{name} is forwarded to {destination}" if record.is_forwarded else f"{name} leads to {destination}"
 
 
 def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     """A line for each split DNS domain's options, from the oldest version that their admin has signed."""
     lines = {}
     for version in versions:
-        for (key, change), each in (split_dns_options.unpack(version.value) or {}).items():
+        for (key, (admin, number)), each in (split_dns_options.unpack(version.value) or {}).items():
             details = (
                 "" if each.port == DNS_PORT else f"the port {each.port}",
                 "" if each.second is None else f"the second server {each.second.text(member_name)}",
                 each.site and f"the site {each.site}",
             )
-            if change[0] == version.by:
+            if admin == version.by:
                 detail = f"{key.removesuffix('.')} is forwarded with {', '.join(filter(None, details))}"
-                lines[key, change] = HistoryLine(version, detail, change=(version.at, change[1]))
+                lines[key, admin, number] = HistoryLine(version, detail, time_and_number=(version.at, number))
     return iter(lines.values())
 
 

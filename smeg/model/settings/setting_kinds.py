@@ -1,6 +1,6 @@
 """Declares the kinds of mesh-wide settings that admins sign, each with its merge policy. This is the only such list.
 
-A new kind takes three things. `smeg/model/addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest
+A new kind needs three things. `smeg/model/addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest
 example.
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
@@ -50,7 +50,7 @@ class MergePolicy(Enum):
 
 
 class Importance(Enum):
-    """When an admin is removed, its settings are listed as still valid in this order, as far as they fit."""
+    """Which settings of a removed admin stay valid first, if the removal has no room to list them all."""
 
     WHOLE_MESH = auto()
     REVOCATION = auto()
@@ -73,16 +73,16 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
     """Tells admins in `status` that a change has lost. None if no change can lose."""
     event: str
-    """The field `what` of its lines in the audit log."""
+    """The event name (`what` in the JSON) of its lines in the audit log."""
     history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]] = setting_history.generic_lines
-    """Gets the versions of one setting, the highest number first."""
+    """Builds the audit log lines from the versions of one setting, the highest number first."""
     importance: Importance
 
 
-def _lost_version(
+def _last_writer_conflict(
     name: str, subject: str, kind: ProblemKind, merged_states: MergedStates, mesh: MeshAndSigners
 ) -> Problem | None:
-    """The conflict of any setting with `MergePolicy.LATEST_WINS`. `subject` is what users call the setting."""
+    """Report a change that has lost under `MergePolicy.LATEST_WINS`. `subject` is what users call the setting."""
     state = merged_states.get(name)
     if state is None or not state.lost:
         return None
@@ -107,7 +107,7 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
     return TAGS_CONFLICT.problem(message)
 
 
-def _merged_tags(merged_states: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
+def _legacy_tag_values(merged_states: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
     for member, state in tags.member_settings(mesh.members, merged_states):
         if (value := tags.legacy_value(member, state)) is not None:
             yield state, value
@@ -133,14 +133,14 @@ KINDS = (
     SettingKind(
         name=enforced_rules.SETTING,
         merge=MergePolicy.LATEST_WINS,
-        conflict=partial(_lost_version, enforced_rules.SETTING, "the rules", RULES_CONFLICT),
+        conflict=partial(_last_writer_conflict, enforced_rules.SETTING, "the rules", RULES_CONFLICT),
         event="rules-changed",
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(
         name=ipv4.SETTING,
         merge=MergePolicy.LATEST_WINS,
-        conflict=partial(_lost_version, ipv4.SETTING, "the IPv4 network", IPV4_CONFLICT),
+        conflict=partial(_last_writer_conflict, ipv4.SETTING, "the IPv4 network", IPV4_CONFLICT),
         event="ipv4-changed",
         history=setting_history.ipv4_lines,
         importance=Importance.WHOLE_MESH,
@@ -148,7 +148,7 @@ KINDS = (
     SettingKind(
         name=tags.PREFIX,
         merge=MergePolicy.ITEM_BY_ITEM,
-        legacy_values=_merged_tags,
+        legacy_values=_legacy_tag_values,
         conflict=_tags_conflict,
         event="tags-changed",
         history=setting_history.tag_lines,

@@ -36,7 +36,7 @@ Release 1.2 writes no `causal_context`, so two things are estimated for its vers
 1. The vector (`_legacy_change`): the admin's earlier numbers, and all versions with lower numbers. If the admin also
    signed the preceding number or a later one, it may have been partitioned. Then the vector omits the versions that
    have a context and a later timestamp.
-2. Whether it rolls back a trial (`_end_of_trial`): it does if the preceding number is a trial, and it is no trial
+2. Whether it rolls back a trial (`_legacy_rollback`): it does if the preceding number is a trial, and it is no trial
    itself and has other content. With the same content it is a confirmation. This is skipped if no version has a
    context.
 """
@@ -77,7 +77,7 @@ class Version(Struct, frozen=True):
 
 
 def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]) -> list[Version]:
-    """`settings` are the versions of one setting, the highest number first. The result has the same order."""
+    """Map the versions of one setting, the highest number first, to their changes. The order is kept."""
     versions: list[Version] = []
     # If all versions are from release 1.2, keep its ordering: there may be no admin online to sign a copy.
     is_mixed = any(each.causal_context is not None for each in settings)
@@ -85,10 +85,10 @@ def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]
         causal_context = setting.causal_context
         if causal_context is None:
             lower = [each for each in versions if each.number < setting.version]
-            ended = _end_of_trial(setting, lower) if is_mixed else None
-            versions.append(ended or _legacy_change(setting, lower, settings))
+            rollback = _legacy_rollback(setting, lower) if is_mixed else None
+            versions.append(rollback or _legacy_change(setting, lower, settings))
         elif not causal_context.is_copy:
-            versions.append(Version(setting, _original(setting, causal_context.seen), causal_context.seen))
+            versions.append(Version(setting, _change_of(setting, causal_context.seen), causal_context.seen))
         elif causal_context.original is not None and _is_void(causal_context.original, settings, removals):
             versions.append(Version(setting, None, causal_context.seen, is_void=True))
         else:
@@ -113,7 +113,7 @@ def join_vector(ids: Iterable[ChangeId]) -> dict[bytes, int]:
     return dict(sorted(ids))
 
 
-def _original(setting: Setting, seen: VersionVector) -> SettingChange:
+def _change_of(setting: Setting, seen: VersionVector) -> SettingChange:
     hash_ = setting.tie_break[:PREFIX_BYTES]
     return SettingChange(setting.by, setting.version, setting.at, seen, hash_, is_legacy=setting.causal_context is None)
 
@@ -124,8 +124,8 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
     An admin's later versions replace its earlier ones, and release 1.2 does not list those as still valid. But only the
     last things that an admin did can be undone. So the change is also valid if a later one of that admin is.
     """
-    of_its_admin = [each for each in removals if _admin_key(each.admin) == original.admin]
-    if not of_its_admin or any(original.hash in each.still_valid for each in of_its_admin):
+    admin_removals = [each for each in removals if _admin_key(each.admin) == original.admin]
+    if not admin_removals or any(original.hash in each.still_valid for each in admin_removals):
         return False
     later = (each for each in settings if each.by == original.by and each.version >= original.number)
     return not any(each.original_at >= original.at for each in later)
@@ -141,32 +141,32 @@ def _admin_key(certificate: bytes) -> bytes:
 
 
 def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:
-    """Estimate 1 of the module docstring. `lower` are the versions with lower numbers."""
+    """Read a version as a new change with an estimated vector. `lower` are the versions with lower numbers."""
     others = (each for each in settings if each.by == setting.by and each is not setting)
     may_be_partitioned = any(each.version >= setting.version - 1 for each in others)
     seen = _legacy_vector(setting.by, setting.version, lower, setting.at if may_be_partitioned else None)
-    return Version(setting, _original(setting, seen), seen)
+    return Version(setting, _change_of(setting, seen), seen)
 
 
 def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> VersionVector:
-    """`until` leaves out the versions with a causal context that were signed after this time."""
+    """Estimate a version vector, without the versions that have a causal context and were signed after `until`."""
     known = [each for each in lower if until is None or each.setting.causal_context is None or each.setting.at <= until]
     return join_vector([*vector_of(known).items(), (by, max(0, number - 1))])
 
 
-def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
-    """Estimate 2 of the module docstring. None if the version is a change of its own."""
+def _legacy_rollback(setting: Setting, lower: Sequence[Version]) -> Version | None:
+    """Read a version as the rollback of a trial (estimate 2 above). None if it is a change of its own."""
     before = [each for each in lower if each.number == setting.version - 1]
     # Of several versions with that number, its admin has most likely continued from its own.
     before = [each for each in before if each.setting.by == setting.by] or before
     trials = [each for each in before if summary(each.setting).until]
-    own = summary(setting)
-    if not trials or own.until or any(summary(each.setting).content == own.content for each in trials):
+    own_summary = summary(setting)
+    if not trials or own_summary.until or any(summary(each.setting).content == own_summary.content for each in trials):
         return None
     trial = trials[0].setting
     signer_vector = join_vector([*trials[0].signer_vector.items(), (trial.by, trial.version)])
     for former in reversed(lower):
-        if not former.is_void and former.number <= trial.version and summary(former.setting) == own:
+        if not former.is_void and former.number <= trial.version and summary(former.setting) == own_summary:
             return Version(setting, former.change, signer_vector)
     if trial.version == 1 and not setting.value:
         # The mesh had no rules before the trial.
@@ -177,4 +177,4 @@ def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
     # was the one before the trial, and its time is lost.
     number = trial.version - 1
     seen = _legacy_vector(setting.by, number, [each for each in lower if each.number < number], trial.at)
-    return Version(setting, replace(_original(setting, seen), number=number, at=0), signer_vector)
+    return Version(setting, replace(_change_of(setting, seen), number=number, at=0), signer_vector)

@@ -1,6 +1,6 @@
 """Merges and parses the mesh-wide settings that admins have signed, lazily and with caching.
 
-This is the part of `MeshFacts` that stays the same object when members and annexes change.
+The object is reused, with its caches, while only the members and annexes of the mesh (`MeshFacts`) change.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def ipv4(self) -> ipv4.MeshNetwork:
-        """The merge ignores this host's clock, because members with different networks could not reach each other."""
+        """The mesh's IPv4 network. This merge ignores the local clock: members must not pick different networks."""
         return ipv4.read_network(self.mesh, merged_state_of(ipv4.SETTING, self.documents.values()).setting)
 
     @cached_property

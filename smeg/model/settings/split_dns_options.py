@@ -1,9 +1,9 @@
-"""Serialises the ports, second servers and sites of split DNS domains (*forwardings*), as compressed JSON.
+"""Serialises the options of split DNS domains (port, second server, site) as compressed JSON, and merges them.
 
-They have their own mesh-wide setting, apart from the DNS records (`name_merging.py`), because an admin on release 1.4
-would drop them with every change. That release forwards this setting unread, and keeps the change id of each *decision*
-(the latest write to a name). So each entry here refers to its decision, and lapses when any admin writes that name
-again. Entries are immutable, so concurrent versions merge by set union.
+The options have their own mesh-wide setting, apart from the DNS records (`name_merging.py`), because an admin on
+release 1.4 would drop them with every change. That release forwards this setting unread, and keeps the change id of the
+latest write to each name. Each entry here refers to such a write, and lapses when any admin writes that name again.
+Entries are immutable, so concurrent versions merge by set union.
 """
 
 from __future__ import annotations
@@ -40,17 +40,17 @@ class _Entry(Struct, omit_defaults=True):
     second_port: _Port = DNS_PORT
 
 
-def merge_with_names(names: Sequence[ChangeVersion], forwardings: Sequence[ChangeVersion]) -> MergedNames:
-    """Merge the DNS records with their forwardings. The arguments are the concurrent versions of the two settings."""
-    merged = name_merging.merge(names, _union(forwardings))
-    is_readable = all(unpack(each.setting.value) is not None for each in forwardings)
+def merge_with_names(records: Sequence[ChangeVersion], options: Sequence[ChangeVersion]) -> MergedNames:
+    """Merge the DNS records with their options. The arguments are the concurrent versions of the two settings."""
+    merged = name_merging.merge(records, _union(options))
+    is_readable = all(unpack(each.setting.value) is not None for each in options)
     return replace(merged, is_complete=merged.is_complete and is_readable)
 
 
-def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[ChangeVersion]) -> OptionsByWrite:
-    """The entries whose decisions are in force, or have not arrived here yet."""
-    seen, in_force = vector_of(names.versions), {(key, each.change) for key, each in merged.writes.items()}
-    entries = _union(forwardings).items()
+def still_needed(records: MergedState, merged: MergedNames, options: Sequence[ChangeVersion]) -> OptionsByWrite:
+    """The entries to keep in the next version: those whose writes are in force, or have not arrived here yet."""
+    seen, in_force = vector_of(records.versions), {(key, each.change) for key, each in merged.writes.items()}
+    entries = _union(options).items()
     return {id_: each for id_, each in entries if id_ in in_force or not has_seen(seen, id_[1])}
 
 
@@ -58,9 +58,9 @@ def _union(concurrent: Sequence[ChangeVersion]) -> OptionsByWrite:
     return dict(entry for version in concurrent for entry in (unpack(version.setting.value) or {}).items())
 
 
-def pack(forwardings: OptionsByWrite) -> bytes:
+def pack(options: OptionsByWrite) -> bytes:
     entries = []
-    for (key, (admin, version)), each in forwardings.items():
+    for (key, (admin, version)), each in options.items():
         entry = _Entry(key, admin, version, each.port, each.site)
         if each.second is not None:
             entry.second, entry.second_port = packed_target(each.second.host), each.second.port
@@ -70,7 +70,7 @@ def pack(forwardings: OptionsByWrite) -> bytes:
 
 @lru_cache(maxsize=16)
 def unpack(value: bytes) -> OptionsByWrite | None:
-    """None if the version cannot be read."""
+    """The inverse of `pack`. None if the value is malformed."""
     try:
         text = zlib.decompressobj().decompress(value, name_merging.MAX_UNPACKED)
         return {

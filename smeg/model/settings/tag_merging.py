@@ -1,12 +1,11 @@
 """Merges concurrent versions of one member's tags, tag by tag, as a remove-wins set (CRDT).
 
-A version lists the granted tags (`given`) and tombstones for the revoked ones (`taken`). For each tag it names the
-changes that last granted or revoked it (*decisions*), unless that is the version itself. A decision stays until an
-admin who has seen it overwrites it. Release 1.2 reads only the granted tags, and its versions count as granting each
-anew.
+A version lists the granted tags (`tags` in the JSON) and tombstones for the revoked ones (`taken`). For each tag it
+names the *writes* (`earlier`): the changes that last granted or revoked it, unless that is the version itself. A write
+stays until an admin who has seen it overwrites it. Release 1.2 reads only the granted tags, and its versions count as
+granting each anew.
 
-`admission_id` (`entrance` in the JSON) ties the tags to one membership. It is the hash of the member's invitation, if
-any.
+`admission_id` (`entrance` in the JSON) ties the tags to one membership. It is the hash of the invitation.
 """
 
 from __future__ import annotations
@@ -22,17 +21,17 @@ from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.untrusted_json import parse_json
 
-MAX_TAKEN = 64
+MAX_TOMBSTONES = 64
 """Tombstones that a version keeps."""
 _INVITATION: ChangeId = (b"", 0)
 """The change id for tags from the invitation. Every version vector includes it."""
-Decisions = Mapping[str, frozenset[ChangeId]]
-"""By tag: the changes that have decided about it."""
+WritesByTag = Mapping[str, frozenset[ChangeId]]
+"""By tag: the concurrent changes that last granted or revoked it."""
 
 
 class MergedTags(Struct, frozen=True):
-    given: Decisions
-    taken: Decisions
+    granted: WritesByTag
+    revoked: WritesByTag
     overruled: frozenset[str] = frozenset()
     """Tags that one admin has granted while another concurrently revoked them."""
 
@@ -42,16 +41,16 @@ class MergedTags(Struct, frozen=True):
 
     @property
     def tags(self) -> frozenset[str]:
-        return frozenset(self.given)
+        return frozenset(self.granted)
 
     def next_value(self, tags: frozenset[str], admission_id: bytes | None) -> bytes:
         """The value of a version that changes the member's tags to these."""
-        still_taken = sorted(self.taken.keys() - tags, key=lambda tag: (max(n for _, n in self.taken[tag]), tag))
-        taken = [*still_taken, *sorted(self.tags - tags)][-MAX_TAKEN:]
-        earlier = {tag: self.given[tag] for tag in tags & self.tags}
-        earlier |= {tag: self.taken[tag] for tag in taken if tag in self.taken}
+        still_revoked = sorted(self.revoked.keys() - tags, key=lambda tag: (max(n for _, n in self.revoked[tag]), tag))
+        revoked = [*still_revoked, *sorted(self.tags - tags)][-MAX_TOMBSTONES:]
+        earlier = {tag: self.granted[tag] for tag in tags & self.tags}
+        earlier |= {tag: self.revoked[tag] for tag in revoked if tag in self.revoked}
         listed = {tag: [[by.hex(), number] for by, number in sorted(ids)] for tag, ids in sorted(earlier.items())}
-        return write_tags(tags, admission_id, taken=taken, earlier=listed)
+        return write_tags(tags, admission_id, taken=revoked, earlier=listed)
 
 
 def write_tags(tags: Iterable[str], admission_id: bytes | None, **more: object) -> bytes:
@@ -61,8 +60,8 @@ def write_tags(tags: Iterable[str], admission_id: bytes | None, **more: object) 
 
 def read_tags(value: bytes, admission_id: bytes | None) -> frozenset[str] | None:
     """The tags in a setting. None if they are for an earlier membership, or cannot be read."""
-    content = _content(value, admission_id)
-    return _texts(content["tags"]) if content is not None else None
+    content = _parse_for_admission(value, admission_id)
+    return _printable_tags(content["tags"]) if content is not None else None
 
 
 def signed_tags(value: bytes) -> frozenset[str]:
@@ -70,7 +69,7 @@ def signed_tags(value: bytes) -> frozenset[str]:
     try:
         match parse_json(value):
             case {"tags": list(tags)}:
-                return _texts(tags)
+                return _printable_tags(tags)
     except ValueError:
         pass
     return frozenset()
@@ -81,24 +80,22 @@ def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> Me
     if all(each.change.is_legacy for each in concurrent):
         # Follow release 1.2, which uses only the winner: there may be no admin online to sign a merge for it.
         concurrent = concurrent[:1]
-    contents = ((each.change, _content(each.setting.value, admission_id)) for each in concurrent)
+    contents = ((each.change, _parse_for_admission(each.setting.value, admission_id)) for each in concurrent)
     versions = [(change, _read(change, content)) for change, content in contents if content is not None]
     if len(versions) < 2:
         return versions[0][1] if versions else None
-    given = _surviving_decisions([(change, each.given) for change, each in versions])
-    taken = _surviving_decisions([(change, each.taken) for change, each in versions])
+    granted = _surviving_writes([(change, each.granted) for change, each in versions])
+    revoked = _surviving_writes([(change, each.revoked) for change, each in versions])
     legacy = {change.id for change, _ in versions if change.is_legacy}
-    overruled = frozenset(tag for tag in taken if given.get(tag, frozenset()) - legacy)
-    return MergedTags({tag: ids for tag, ids in given.items() if tag not in taken}, taken, overruled)
+    overruled = frozenset(tag for tag in revoked if granted.get(tag, frozenset()) - legacy)
+    return MergedTags({tag: ids for tag, ids in granted.items() if tag not in revoked}, revoked, overruled)
 
 
-def _surviving_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) -> Decisions:
-    """The decisions that each version either repeats or has not seen."""
+def _surviving_writes(versions: Sequence[tuple[SettingChange, WritesByTag]]) -> WritesByTag:
+    """The writes that no version has overwritten: each version either repeats them or has not seen them."""
 
-    def survives(tag: str, decision: ChangeId) -> bool:
-        return all(
-            decision in theirs.get(tag, ()) or not has_seen(change.seen, decision) for change, theirs in versions
-        )
+    def survives(tag: str, write: ChangeId) -> bool:
+        return all(write in others.get(tag, ()) or not has_seen(change.seen, write) for change, others in versions)
 
     found: dict[str, frozenset[ChangeId]] = {}
     for _, writes in versions:
@@ -108,34 +105,34 @@ def _surviving_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) ->
     return found
 
 
-def _content(value: bytes, admission_id: bytes | None) -> dict[str, Any] | None:
+def _parse_for_admission(value: bytes, admission_id: bytes | None) -> dict[str, Any] | None:
     try:
         content = parse_json(value)
     except ValueError:
         return None
     match content:
-        case {"tags": list(), "entrance": str(of)} if of == base32(admission_id or b""):
+        case {"tags": list(), "entrance": str(admission)} if admission == base32(admission_id or b""):
             return dict(content)
     return None
 
 
 def _read(change: SettingChange, content: Mapping[str, Any]) -> MergedTags:
     earlier = content["earlier"] if isinstance(content.get("earlier"), dict) else {}
-    tags = _texts(content["tags"])
+    tags = _printable_tags(content["tags"])
 
-    def writes(named: Iterable[str]) -> Decisions:
-        return {tag: _ids(earlier.get(tag)) or frozenset([change.id]) for tag in named}
+    def writes(of_tags: Iterable[str]) -> WritesByTag:
+        return {tag: _change_ids(earlier.get(tag)) or frozenset([change.id]) for tag in of_tags}
 
-    return MergedTags(writes(tags), writes(_texts(content.get("taken")) - tags))
+    return MergedTags(writes(tags), writes(_printable_tags(content.get("taken")) - tags))
 
 
-def _texts(items: object) -> frozenset[str]:
-    """Texts with control characters are left out, because tags are shown to users."""
+def _printable_tags(items: object) -> frozenset[str]:
+    """The strings in a JSON list, except those with control characters, because tags are shown to users."""
     listed = items if isinstance(items, list) else ()
     return frozenset(each for each in listed if isinstance(each, str) and each.isprintable())
 
 
-def _ids(items: Any) -> frozenset[ChangeId]:
+def _change_ids(items: Any) -> frozenset[ChangeId]:
     """Empty if they cannot be read."""
     try:
         return frozenset((bytes.fromhex(by), int(number)) for by, number in items or ())

@@ -27,8 +27,8 @@ from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_
 
 PREFIX = "tags:"
 """The prefix of the names of all settings with tags."""
-_OF_DEVICE = PREFIX + "device:"
-_OF_INVITATION = PREFIX + "invitation:"
+_DEVICE_PREFIX = PREFIX + "device:"
+_INVITATION_PREFIX = PREFIX + "invitation:"
 MAX_TAGS = 32
 """Tags of one member."""
 NONE: frozenset[str] = frozenset()
@@ -41,40 +41,40 @@ def member_setting_name(node: NodeKey) -> str:
 
 def invitation_setting_name(invite: bytes) -> str:
     """The name of the setting with the tags of the members that join with an invitation. `invite` is its hash."""
-    return _OF_INVITATION + base32(invite)
+    return _INVITATION_PREFIX + base32(invite)
 
 
 def is_invitation_setting(setting: str) -> bool:
-    return setting.startswith(_OF_INVITATION)
+    return setting.startswith(_INVITATION_PREFIX)
 
 
-def device_setting_name(peer: NodeKey, client: Device) -> str:
+def device_setting_name(peer: NodeKey, device: Device) -> str:
     """The name of the setting with the tags of a device that this peer has added."""
-    return f"{_OF_DEVICE}{base32(client.wireguard)}:{node_id(peer)}"
+    return f"{_DEVICE_PREFIX}{base32(device.wireguard)}:{node_id(peer)}"
 
 
 def is_device_setting(setting: str) -> bool:
-    return setting.startswith(_OF_DEVICE)
+    return setting.startswith(_DEVICE_PREFIX)
 
 
-def device_admission_id(client: Device) -> bytes:
+def device_admission_id(device: Device) -> bytes:
     """Identifies one addition of a device, as the invitation's hash identifies one membership."""
-    return str(client.expires if client.details is None else client.details.added).encode()
+    return str(device.expires if device.details is None else device.details.added).encode()
 
 
-def merged_device_tags(client: Device, state: MergedState | None) -> MergedTags:
-    found = merge(state.concurrent, device_admission_id(client)) if state is not None else None
+def merged_device_tags(device: Device, state: MergedState | None) -> MergedTags:
+    found = merge(state.concurrent, device_admission_id(device)) if state is not None else None
     return found or MergedTags({}, {})
 
 
-def tags_of_device(peer: NodeKey, client: Device, settings: Mapping[str, MergedState]) -> frozenset[str]:
-    """`peer` has added the device."""
-    return merged_device_tags(client, settings.get(device_setting_name(peer, client))).tags
+def tags_of_device(peer: NodeKey, device: Device, settings: Mapping[str, MergedState]) -> frozenset[str]:
+    """The tags of a device whose primary peer is `peer`."""
+    return merged_device_tags(device, settings.get(device_setting_name(peer, device))).tags
 
 
 def owner_of(setting: str) -> bytes:
-    """The key of the member whose tags a setting has, that of a device's peer, or the prefix of the invitation's hash.
-    Empty for other settings."""
+    """Decode the owner from the name of a tag setting: a member's key, the key of a device's peer, or the prefix of an
+    invitation's hash. Empty for other settings."""
     if not setting.startswith(PREFIX):
         return b""
     kind, _, text = setting.removeprefix(PREFIX).rpartition(":")
@@ -101,27 +101,26 @@ def parse_tags(tags: Iterable[object]) -> frozenset[str]:
             raise LocalError(
                 "bad-argument", f"the tag {tag[:60]!r} is not {LABEL_RULE}{suggestion}", "choose another word"
             )
-    return _limited(found)
+    return _check_count(found)
 
 
-def apply_change(before: Iterable[str], named: frozenset[str], revoke: bool) -> frozenset[str]:
-    """A member's tags after `named` ones are granted or revoked. Raises `LocalError`.
+def apply_change(before: Iterable[str], changed: frozenset[str], revoke: bool) -> frozenset[str]:
+    """Grant or revoke the tags `changed`, and return the member's new tags. Raises `LocalError`.
 
-    Release 1.2 signed tags beyond ASCII as they were typed, and no rule matches those. Naming one removes its old
-    spelling.
+    Release 1.2 signed non-ASCII tags as they were typed, and no rule matches those. That old spelling is removed.
     """
-    others = frozenset(tag for tag in before if label_or_text(tag) not in named)
-    return others if revoke else _limited(others | named)
+    others = frozenset(tag for tag in before if label_or_text(tag) not in changed)
+    return others if revoke else _check_count(others | changed)
 
 
-def _limited(tags: frozenset[str]) -> frozenset[str]:
+def _check_count(tags: frozenset[str]) -> frozenset[str]:
     if len(tags) > MAX_TAGS:
         raise LocalError("bad-argument", f"a member can have {MAX_TAGS} tags, not {len(tags)}", "leave some out")
     return tags
 
 
 def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTags:
-    """The member's own tags if it has any setting, and otherwise those of its invitation."""
+    """Merge a member's tags: from its own setting if it has one, and otherwise from that of its invitation."""
     admission_id = member.certified.joined_with
     own = settings.get(member_setting_name(member.key))
     if own is not None and (found := merge(own.concurrent, admission_id)) is not None:
@@ -130,9 +129,9 @@ def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTa
 
 
 def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> frozenset[str]:
-    """`invite` is the hash of the invitation."""
-    invited = settings.get(invitation_setting_name(invite))
-    setting = invited.setting if invited is not None else None
+    """The tags of the members that join with the invitation whose hash is `invite`."""
+    state = settings.get(invitation_setting_name(invite))
+    setting = state.setting if state is not None else None
     return (read_tags(setting.value, None) if setting is not None else None) or NONE
 
 
@@ -148,7 +147,7 @@ def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
 def member_settings(
     members: Mapping[NodeKey, Member], settings: Mapping[str, MergedState]
 ) -> Iterator[tuple[Member, MergedState]]:
-    """The members that have a setting of their own among these, each with that setting."""
+    """The members that have a tag setting of their own, each with its merged state."""
     if any(name.startswith(PREFIX) for name in settings):
         found = ((member, settings.get(member_setting_name(key))) for key, member in members.items())
         yield from ((member, state) for member, state in found if state is not None)
@@ -161,7 +160,7 @@ def overruled(member: Member, state: MergedState) -> frozenset[str]:
 
 
 def legacy_value(member: Member, state: MergedState) -> bytes | None:
-    """The value that an admin has to sign so that release 1.2 finds the right tags. None if it does already."""
+    """The value that an admin has to sign so that release 1.2 sees the merged tags. None if none is needed."""
     admission_id = member.certified.joined_with
     found = merge(state.concurrent, admission_id)
     if read_tags(state.settings[0].value, admission_id) == (found.tags if found is not None else None):

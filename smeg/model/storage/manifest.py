@@ -28,7 +28,7 @@ class Topic(StrEnum):
 
 
 class ManifestEntry(Struct, frozen=True, array_like=True):
-    """Stands for a document that an admin has signed, or for a later one under the same key."""
+    """A required admin document. A later one under the same key satisfies the entry, too."""
 
     key: bytes
     """Its key in the replica. For the eviction of a node, that is the node's key."""
@@ -54,7 +54,7 @@ class Loss(Struct, frozen=True):
     """Documents that this node's database has lost. The node admits nobody until they are recovered."""
 
     topics: tuple[Topic, ...] | None
-    """None if it is not known what was lost. Empty if only other documents than those of admins may be missing."""
+    """None if it is not known what was lost. Empty if all admin documents are present, but others may be missing."""
     denies_all: bool
     """Whether the rules cannot be enforced, so that this host denies all connections from the mesh."""
 

@@ -42,9 +42,9 @@ class StoredMesh:
     statics: tuple[Device, ...] = ()
     """The devices (WireGuard clients without a daemon) that this peer has added."""
     profile: NodeProfile = EMPTY_PROFILE
-    """The description of this node in this mesh, by its user."""
+    """This node's alias, description and services in this mesh."""
     planned: PlannedKey | None = None
-    """The key that replaces `wireguard` once an admin has signed for it."""
+    """During a key rotation: the key that replaces `wireguard` once an admin has certified it."""
     former: PreviousKey | None = None
     """The key that `wireguard` has replaced."""
     worked: tuple[Endpoint, ...] = ()

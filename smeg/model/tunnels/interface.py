@@ -33,7 +33,7 @@ class Table(Enum):
     MAIN = "main"
     """For all packets. The longest match counts, also among the host's own routes."""
     UNMARKED = "unmarked"
-    """For all packets but WireGuard's own. Every route of the host comes first, except its default route."""
+    """For packets without `DIRECT_MARK`. It ranks below the host's own routes, but above the host's default route."""
     OWN = "own"
     """For packets from the interface's own addresses. These routes come before all others."""
 
@@ -67,9 +67,9 @@ class InterfaceState(Struct, frozen=True):
     peers: Mapping[bytes, WgPeer]
     """By public key."""
     unmarked_routes: tuple[IPv6Network, ...] = ()
-    """Sorted. The same in `Table.UNMARKED`."""
+    """Like `routes`, in `Table.UNMARKED`."""
     own_routes: tuple[IPv6Network, ...] = ()
-    """Sorted. The same in `Table.OWN`."""
+    """Like `routes`, in `Table.OWN`."""
     fwmark: int = DIRECT_MARK
     """The mark on the packets that WireGuard sends."""
     has_misplaced_routes: bool = False
@@ -87,7 +87,7 @@ class InterfaceState(Struct, frozen=True):
 
 INITIATION_BYTES = 148
 """The size of a handshake initiation."""
-_INITIATIONS_ONLY = tuple(number * INITIATION_BYTES for number in range(4))
+_INITIATION_TOTALS = tuple(number * INITIATION_BYTES for number in range(4))
 """The bytes of zero to three initiations. Data packets have multiples of 16 bytes, so they never add up to these."""
 SESSION_LIFETIME = 180.0
 """Seconds after a handshake for which its session may be used (REJECT_AFTER_TIME of WireGuard)."""
@@ -106,8 +106,8 @@ class PeerStats(Struct, frozen=True):
 
     def has_answered(self, received: int) -> bool:
         """Whether the peer has sent more than handshake initiations since the counter was at `received`. A peer that
-        sends only initiations does not get the answers."""
-        return self.received - received not in _INITIATIONS_ONLY
+        sends only initiations is not receiving this host's responses."""
+        return self.received - received not in _INITIATION_TOTALS
 
 
 def has_session(tunnel: PeerStats | None) -> bool:
@@ -155,7 +155,7 @@ class SetPeer(Struct, frozen=True):
 
     peer: WgPeer
     appends_allowed_ips: bool = False
-    """Whether the peer keeps its allowed IPs and gets these in addition."""
+    """If False, the peer's allowed IPs are replaced."""
 
 
 class RemovePeer(Struct, frozen=True):

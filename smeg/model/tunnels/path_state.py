@@ -13,7 +13,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 
 LOCALHOST = "127.0.0.1"
-"""The address at which this host's WireGuard finds members whose packets go over TCP."""
+"""The host of the local proxy endpoints through which WireGuard reaches members over TCP."""
 
 
 def is_by_tcp(endpoint: Endpoint | None) -> bool:
@@ -55,7 +55,7 @@ class Agreement(Struct, frozen=True):
 
 
 class Silence(Struct, frozen=True):
-    """A tunnel that does not answer."""
+    """Since when (in monotonic seconds) a tunnel has not answered."""
 
     since: float
     tried: tuple[Endpoint, ...]
@@ -68,7 +68,7 @@ class Cause(Enum):
     PORT_CLOSED = auto()
     """This node's packets do not arrive at a peer, although they reach another member."""
     NOT_ARRIVING = auto()
-    """They do not arrive, and the obstacle may be at either end."""
+    """This node's packets do not arrive, and the obstacle may be at either end."""
     NO_ENDPOINT = auto()
     """No endpoint is known in an address family of this host."""
     LOST_NEAR_RELAY = auto()
@@ -97,17 +97,17 @@ class PathState(Struct, frozen=True):
     own_tcp: Endpoint | None = None
     """The local endpoint of the tunnel over TCP that this node has initiated."""
     accepted_tcp: Endpoint | None = None
-    """The same for one that the member has initiated."""
+    """The local endpoint of the tunnel over TCP that the member has initiated."""
     silence: Silence | None = None
-    """Set while the member does not answer without a relay."""
+    """Set while the direct (unrelayed) tunnel to the member does not answer."""
     is_silent_through_relay: bool = False
     roamed_to: Endpoint | None = None
-    """For a relay: the endpoint of its own tunnel, if WireGuard has followed the relay away from the planned one."""
+    """If the member is a relay: the endpoint to which WireGuard has roamed from the configured one."""
     diagnosis: Diagnosis | None = None
 
     @property
     def chosen_tcp(self) -> Endpoint | None:
-        """A tunnel takes TCP once the two ends have agreed on it, and the Gossip actor has opened a local port."""
+        """The proxy endpoint to use, once the two ends have agreed on TCP and the Gossip actor has opened a port."""
         return self.own_tcp if self.agreement.initiates_tcp else None
 
     @property

@@ -12,7 +12,7 @@ MIN_RTO = 0.2
 
 
 class RoundTrip(Struct, frozen=True):
-    """In seconds."""
+    """SRTT and RTTVAR, in seconds."""
 
     smoothed: float = 0.0
     variation: float = 0.0
@@ -23,10 +23,10 @@ class RoundTrip(Struct, frozen=True):
         return self.smoothed + 2 * self.variation
 
     def time_for(self, exchanges: int) -> float:
-        """Seconds for so many round trips, one after the other, if one packet has to be sent again."""
+        """Seconds for this many consecutive round trips, plus one retransmission."""
         retransmission = max(MIN_RTO, self.smoothed + 4 * self.variation)
         return exchanges * self.smoothed + retransmission
 
 
 UNKNOWN_RTT = RoundTrip()
-"""For a link that was not measured, or takes no time."""
+"""For a link that was not measured, or has a negligible RTT."""
