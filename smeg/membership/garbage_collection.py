@@ -98,7 +98,7 @@ class GarbageCollector:
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
             return False
-        is_evicted = any(eviction.ends(certified) for eviction in self._replica.evictions(node))
+        is_evicted = any(eviction.revokes(certified) for eviction in self._replica.evictions(node))
         return not is_evicted and roster.verdict(node, time) is not Verdict.QUARANTINED
 
     def signers(self, tally: Tally) -> list[NodeKey]:
