@@ -74,7 +74,7 @@ class PeerSearch:
         """By mesh."""
 
     def isolation_changed(self, message: m.IsolationChanged, now: float) -> list[m.PeersDialled]:
-        if message.hears_nobody:
+        if message.is_isolated:
             self._searches.setdefault(message.mesh, _Search(now))
             return []
         return [m.PeersDialled(message.mesh, ())] if self._searches.pop(message.mesh, None) else []

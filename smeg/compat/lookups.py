@@ -6,12 +6,18 @@ from collections.abc import Collection, Mapping
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.membership.name_resolution import NameResolver, ambiguous, describe_member, named_members, unknown_node
+from smeg.model.membership.name_resolution import (
+    NameResolver,
+    ambiguous_name_error,
+    describe_member,
+    member_candidates,
+    unknown_node,
+)
 
 
 def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]:
     """All members whose name, alias, id or id prefix is `text`. Raises `LocalError` if there are none."""
-    found = NameResolver(named_members(members)).meanings(text)
+    found = NameResolver(member_candidates(members)).meanings(text)
     if not found:
         raise unknown_node(text)
     return [members[key] for key in found]
@@ -21,5 +27,5 @@ def find_member(members: Mapping[NodeKey, Member], text: str, dead: Collection[N
     """The single member that `text` names. Raises `LocalError`; if ambiguous, it marks the `dead` candidates."""
     found = members_called(members, text)
     if len(found) > 1:
-        raise ambiguous(text, [describe_member(member, member.key in dead) for member in found])
+        raise ambiguous_name_error(text, [describe_member(member, member.key in dead) for member in found])
     return found[0]

@@ -21,7 +21,7 @@ MESH_ID_BYTES = 20
 MESH_ID = re.compile(r"[a-z2-7]{32}\Z")
 """The form of a mesh id: 160 bits in base32, a DNS label."""
 MAX_COLLISION = 255
-NODE_ID = 52
+NODE_ID_LENGTH = 52
 """Characters of a node's id."""
 
 
@@ -71,6 +71,6 @@ def id_prefix_matcher(text: str) -> Callable[[NodeKey], bool]:
 def lowest_key_with_id(id_prefix: str) -> bytes | None:
     """The lowest key whose id begins with a text. None if no id can begin with it."""
     try:
-        return b32decode(f"{id_prefix.upper():A<{NODE_ID}}====")
+        return b32decode(f"{id_prefix.upper():A<{NODE_ID_LENGTH}}====")
     except ValueError:
         return None

@@ -102,7 +102,7 @@ def seal_history_list(
     return seal(Kind.REMOVE, mesh, {"at": serial, **fields}, seed)
 
 
-def seal_lasting(
+def seal_permanent_eviction(
     mesh: str, eviction: NodeEviction, by: Document, seed: Secret, staying: frozenset[bytes], closed: bool, at: int = 0
 ) -> Document:
     """Sign a permanent copy of an eviction. Otherwise a later eviction of the same node would replace it, along with

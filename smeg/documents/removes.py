@@ -141,7 +141,7 @@ class NodeEviction(Revocation, frozen=True, kw_only=True):
         except RemoteError:
             return ""
 
-    def ends(self, certified: CertifiedNode) -> bool:
+    def revokes(self, certified: CertifiedNode) -> bool:
         """Whether this revokes a certificate of the evicted node. A node can issue itself several with one invitation,
         so all of those are revoked, whatever their serial numbers."""
         return certified.serial <= self.serial or certified.joined_with == self.invite

@@ -51,7 +51,7 @@ class CausalContext(Struct, frozen=True):
     is_copy: bool = False
     original: SettingChange | None = None
     """The change that a copy repeats. None if the copy has an empty value, or the merged tags of several changes."""
-    disputed: int = 0
+    last_conflicting_number: int = 0
     """The highest version number that was signed concurrently with another admin's change."""
     in_future: Mapping[ChangeId, bool] = field(default_factory=dict)
     """For each change whose timestamp an admin has checked (`checked` in the JSON): whether it lay in the future."""
@@ -66,7 +66,7 @@ def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
     content: dict[str, Any] = {
         "seen": _vector_as_json(causal_context.seen),
         "copy": causal_context.is_copy,
-        "disputed": causal_context.disputed,
+        "disputed": causal_context.last_conflicting_number,
         "checked": [{"by": encode(by), "version": number, "future": future} for (by, number), future in checked],
     }
     if (original := causal_context.original) is not None:

@@ -122,7 +122,7 @@ class ForwardingPlan(Struct, frozen=True):
         wanted = dict([*self._rp_filter_sysctls(), *self._forwarding(4), *self._forwarding(6)])
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
-    def lasting_sysctls(self) -> frozenset[str]:
+    def persistent_sysctls(self) -> frozenset[str]:
         """The sysctls that stay set when the daemon stops."""
         return frozenset(dict(self._global_ipv6_sysctls()) if self._is_ipv6_router else ())
 
@@ -182,5 +182,5 @@ class ForwardingPlan(Struct, frozen=True):
                     behind=tuple(each for each in layout.initiating_subnets if outward and each.version == family),
                     routed=tuple(each for each in routed if each.version == family),
                     dns_port=DNS_PORT if serves_dns else 0,
-                    guarded=tuple(each for each in layout.routed_subnets if each.version == family and only_shares),
+                    untracked=tuple(each for each in layout.routed_subnets if each.version == family and only_shares),
                 )

@@ -55,7 +55,7 @@ def plan_host(
         routes=frozenset([*_ipv4_routes(layout), *_kill_switch_routes(layout)]),
         rules=frozenset(routing_rules(layout, gossip_ports)),
         sysctls=forwarding.sysctls(),
-        lasting_sysctls=forwarding.lasting_sysctls(),
+        persistent_sysctls=forwarding.persistent_sysctls(),
         openings=(*forwarding.openings(), *([FOR_CONTAINERS] if settings.answers_containers and is_filtered else [])),
         clashes=clashes,
     )

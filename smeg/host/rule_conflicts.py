@@ -1,6 +1,6 @@
 """Resolves and reports conflicts with foreign policy routing rules.
 
-A full-tunnel VPN has a rule that captures all traffic (a `Diversion`), including that for shared subnets. wg-quick
+A full-tunnel VPN has a rule that captures all traffic (a `FullTunnelRule`), including that for shared subnets. wg-quick
 inserts its rules just before the first existing rule, so no fixed priority wins. smegmesh therefore *preempts* the
 foreign rule: it keeps its own rules just before it (`routing_rules.py`) for as long as that rule exists.
 """
@@ -14,7 +14,7 @@ from smeg.errors import Problem
 from smeg.host.layout import Layout
 from smeg.host.routing_rules import EXIT_RULES, PREEMPTING_PRIORITIES
 from smeg.model.host_setup.host_plan import HostFacts
-from smeg.model.host_setup.kernel_routing import Diversion
+from smeg.model.host_setup.kernel_routing import FullTunnelRule
 from smeg.problems.host import EXIT_DIVERTED, MAIN_RULE_MISSING, SHARES_DIVERTED
 
 LOWEST_PRIORITY = 3
@@ -32,7 +32,7 @@ class RulePreemption:
         self._priority: int | None = None
         self._has_given_up = False
 
-    def update(self, diversion: Diversion | None, now: float) -> int | None:
+    def update(self, diversion: FullTunnelRule | None, now: float) -> int | None:
         """Returns the priority that smegmesh's rules have to precede. None if preemption is needless or impossible."""
         if diversion is None or diversion.priority - PREEMPTING_PRIORITIES < LOWEST_PRIORITY:
             self._priority, self._has_given_up = None, False
@@ -73,6 +73,6 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
             yield SHARES_DIVERTED.problem(message, interface=diversion.interface)
 
 
-def _describe(diversion: Diversion, family: int) -> str:
+def _describe(diversion: FullTunnelRule, family: int) -> str:
     rule = f"another program's routing rule {diversion.priority} (table {diversion.table})"
     return f"{rule} sends all of IPv{family} to {diversion.interface}"

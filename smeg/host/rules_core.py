@@ -196,7 +196,7 @@ class Rules(Scheduled):
             if mesh.paused_until:
                 mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - sent_at)
             mesh.loading = None
-        mesh.enforced = _Enforcement(loaded.version, loaded.error, loaded.instead)
+        mesh.enforced = _Enforcement(loaded.version, loaded.error, loaded.fallback)
         if mesh.enforced != mesh.reported and mesh.report_at is None:
             mesh.report_at = now + self._random.uniform(0, len(mesh.facts.members) / REPORTS_PER_SECOND)
 

@@ -244,7 +244,7 @@ class Heartbeat(Scheduled):
             self._isolation.forget(key)
             self._recipients.forget(key)
         if before:
-            self._probes.grace.grant([ranks.keys[rank] for rank in moves.come], now, self._probes.longest_lag())
+            self._probes.grace.grant([ranks.keys[rank] for rank in moves.added_ranks], now, self._probes.longest_lag())
         else:
             self._probes.grace.start(self._recipients.is_peer, now)
         self._leadership.members_changed(now)

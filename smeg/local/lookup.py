@@ -22,10 +22,10 @@ from smeg.model.devices.device_list import Listing
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
-    ambiguous,
+    ambiguous_name_error,
     canonical,
     describe_member,
-    named_members,
+    member_candidates,
     names_of,
     unknown_node,
 )
@@ -116,9 +116,9 @@ def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:
     in_order = (
         *(Candidate(key, node_id(key), (), _Rank.GONE) for key in directory.all_known_nodes()),
         *admin_keys,
-        *named_members(directory.forgotten, _Rank.FORGOTTEN),
-        *named_members(directory.with_hidden, _Rank.HIDDEN),
-        *named_members({**directory.members, **directory.quarantined}, _Rank.SHOWN),
+        *member_candidates(directory.forgotten, _Rank.FORGOTTEN),
+        *member_candidates(directory.with_hidden, _Rank.HIDDEN),
+        *member_candidates({**directory.members, **directory.quarantined}, _Rank.SHOWN),
     )
     return {each.value: each for each in in_order}.values()
 
@@ -142,12 +142,12 @@ def _check_unique(
     directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address], devices: Devices
 ) -> None:
     if not found:
-        known = (*named_members(directory.members), *device_candidates(devices, directory.members))
+        known = (*member_candidates(directory.members), *device_candidates(devices, directory.members))
         names = (name for each in known for name in each.names)
         raise directory.former_members.explain(text, directory.mesh_name) or unknown_node(text, names=names)
     if len(found) > 1:
         nodes = {**directory.forgotten, **directory.all_members()}
-        raise ambiguous(text, [_describe(directory, nodes, devices, each) for each in found])
+        raise ambiguous_name_error(text, [_describe(directory, nodes, devices, each) for each in found])
 
 
 def _describe(

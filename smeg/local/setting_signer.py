@@ -66,7 +66,9 @@ class SettingSigner:
         else:
             own = self._authority.admin()[0].document.hash, self._last.get(state.name, 0)
             seen = join_vector([*vector_of(state.versions).items(), *([own] if own[1] else [])])
-        causal_context = CausalContext(seen, disputed=state.disputed, in_future=state.in_future)
+        causal_context = CausalContext(
+            seen, last_conflicting_number=state.last_conflicting_number, in_future=state.in_future
+        )
         return self._sign(state.name, number, value(number), causal_context, trial_begins)
 
     def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
@@ -79,7 +81,9 @@ class SettingSigner:
         """Re-sign the winning version under a higher number. This ends all trials that do not win."""
         winner = state.winner
         original = self._with_admin(winner.change) if winner is not None else None
-        causal_context = CausalContext(vector_of(state.versions), True, original, state.disputed, state.in_future)
+        causal_context = CausalContext(
+            vector_of(state.versions), True, original, state.last_conflicting_number, state.in_future
+        )
         value = winner.setting.value if winner is not None else b""
         return self._sign(state.name, self._next_number(state, copy_of=original), value, causal_context)
 

@@ -15,7 +15,13 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import Candidate, NameResolver, ambiguous, named_members, names_of
+from smeg.model.membership.name_resolution import (
+    Candidate,
+    NameResolver,
+    ambiguous_name_error,
+    member_candidates,
+    names_of,
+)
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, Device]]
 """Devices by address, each with the key of the peer that serves it."""
@@ -37,13 +43,16 @@ def describe_device(devices: Devices, members: Members, address: IPv6Address) ->
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
     """The address of the device that a text names. As in DNS, None if the text may also name a member. Raises
     `LocalError` (`ambiguous-node`)."""
-    candidates: list[Candidate[NodeKey | IPv6Address]] = [*named_members(members), *device_candidates(devices, members)]
+    candidates: list[Candidate[NodeKey | IPv6Address]] = [
+        *member_candidates(members),
+        *device_candidates(devices, members),
+    ]
     meanings = NameResolver(candidates).meanings(text)
     addresses = [each for each in meanings if isinstance(each, IPv6Address)]
     if not addresses or addresses != meanings:
         return None
     if len(addresses) > 1:
-        raise ambiguous(text, [describe_device(devices, members, each) for each in addresses])
+        raise ambiguous_name_error(text, [describe_device(devices, members, each) for each in addresses])
     return addresses[0]
 
 

@@ -168,7 +168,7 @@ class Removals:
             return True
         countersigner = certified.parent
         return countersigner is not None and any(
-            eviction.ends(countersigner) and not eviction.keeps(certified.node)
+            eviction.revokes(countersigner) and not eviction.keeps(certified.node)
             for eviction in self._replica.evictions(countersigner.node)
         )
 

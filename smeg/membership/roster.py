@@ -131,7 +131,7 @@ class Roster:
         leave = self._replica.leaves.get(node)
         if leave is not None and leave.covers(certified.serial, self._replica.records[node].counter):
             return True
-        return any(eviction.ends(certified) for eviction in self._replica.evictions(node))
+        return any(eviction.revokes(certified) for eviction in self._replica.evictions(node))
 
     def _loses_key_conflict(self, certified: CertifiedNode) -> bool:
         """The test for `Verdict.KEY_CONFLICT`. Proofs are slow, so they are only checked if two nodes claim one key."""

@@ -165,7 +165,7 @@ class DialBack(Struct, frozen=True):
     secret: Secret
     """A temporary private key, from which the member's WireGuard expects one handshake."""
     rtt: RoundTrip = UNKNOWN_RTT
-    pinged: str = ""
+    ping_address: str = ""
     """The member's mesh address, if the member also asks for a ping through the tunnel."""
 
 

@@ -56,7 +56,7 @@ class FilterLoaded(Struct, frozen=True):
     number: int
     version: int
     error: str = ""
-    instead: FallbackPolicy = FallbackPolicy.OPEN
+    fallback: FallbackPolicy = FallbackPolicy.OPEN
     """After an error: the filtering that is in effect instead of the rules."""
 
 

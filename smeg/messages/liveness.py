@@ -89,7 +89,7 @@ class IsolationChanged(Struct, frozen=True):
     which members are alive."""
 
     mesh: str
-    hears_nobody: bool
+    is_isolated: bool
 
 
 class FirstContact(Struct, frozen=True):

@@ -77,7 +77,7 @@ class PathsChanged(Struct, frozen=True):
     agreements: Mapping[NodeKey, Agreement] = field(default_factory=dict)
     relays: bool = False
     """Whether other members send packets to each other through this node."""
-    unfit: frozenset[NodeKey] = frozenset()
+    unusable_relays: frozenset[NodeKey] = frozenset()
     """Peers that this node should not choose as its relay, because they do not work for some member."""
 
     @property

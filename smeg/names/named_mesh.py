@@ -39,7 +39,7 @@ class NamedMesh:
         self.index.dns_records = self.dns_records.labels
         changed = self.index.set_members(facts.members)
         changed |= self.index.devices.replace_all(facts.devices)
-        old, new = ((each.network, each.shown_numbers, each.sites) for each in (before, facts))
+        old, new = ((each.network, each.visible_host_numbers, each.sites) for each in (before, facts))
         return changed or old != new
 
     @property
@@ -70,7 +70,7 @@ class NamedMesh:
             address = IPv4Address(label.replace("-", "."))
         except ValueError:
             return None
-        return self.facts.sites.in_range(SubnetHost(site, address))
+        return self.facts.sites.mapped_address(SubnetHost(site, address))
 
     def addresses_named(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses of the members, the machine or the devices to which a label resolves."""
@@ -91,7 +91,7 @@ class NamedMesh:
 
     def _member_at(self, address: IPv4Address) -> NodeKey | None:
         publishers = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
-        return next((key for key in publishers if key in self.facts.shown_numbers), None)
+        return next((key for key in publishers if key in self.facts.visible_host_numbers), None)
 
     # The targets of DNS records.
 
@@ -141,6 +141,6 @@ class NamedMesh:
         for machine in (SubnetHost(site, address) for site in sites):
             if self.is_reached_directly(machine):
                 return address
-            if (translated := self.facts.sites.in_range(machine)) is not None:
+            if (translated := self.facts.sites.mapped_address(machine)) is not None:
                 return translated
         return address

@@ -8,7 +8,7 @@ from smeg.gossip_versions import Since
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.dns_records import DNS_PORT, DnsRecord, SplitDnsOptions
-from smeg.model.settings.setting_kinds import short_list
+from smeg.model.settings.setting_kinds import abridged_list
 
 
 def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
@@ -27,7 +27,7 @@ def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str
 
 def access_denied_warning(members: list[str], server: str, port: int) -> str:
     remedy = f"allow {port}/udp and {port}/tcp there with `smeg-cli rules edit`"
-    return f"the access rules do not let {short_list(members)} reach the DNS server {server}; {remedy}"
+    return f"the access rules do not let {abridged_list(members)} reach the DNS server {server}; {remedy}"
 
 
 def old_version_warnings(facts: MeshFacts, records: Iterable[DnsRecord]) -> Iterator[str]:
@@ -38,7 +38,7 @@ def old_version_warnings(facts: MeshFacts, records: Iterable[DnsRecord]) -> Iter
     older = [each.name for each in members if Since.DNS_RECORDS <= each.protocol < Since.SPLIT_DNS_SERVERS]
     for record in with_options if older else ():
         if differences := " and ".join(_ignored_options(facts, record)):
-            yield f"for {record.base}, the older version of smegmesh on {short_list(older)} {differences}"
+            yield f"for {record.base}, the older version of smegmesh on {abridged_list(older)} {differences}"
 
 
 def _ignored_options(facts: MeshFacts, record: DnsRecord) -> Iterator[str]:

@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.members import Members
-from smeg.model.tunnels.path_state import AT_REST, PathState
+from smeg.model.tunnels.path_state import DEFAULT_STATE, PathState
 from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.hops import Hops
 
@@ -52,7 +52,7 @@ class View(Struct, frozen=True, dict=True):
     """Members whose daemon is down while the host is up."""
 
     def state_of(self, member: NodeKey) -> PathState:
-        return self.states.get(member, AT_REST)
+        return self.states.get(member, DEFAULT_STATE)
 
     def waits_for(self, member: Member | None) -> bool:
         """Whether that member is behind NAT, so that only it can start or repair its tunnel with this node."""

@@ -68,7 +68,7 @@ class OwnClaims:
         if claim not in self._claims:
             certified = members[self._own].certified
             age = wall - certified.serial if certified.invite is not None else 0
-            began = seniority.held_for(own, seniority.start_of(claim))
+            began = seniority.held_for(own, seniority.start_time_key(claim))
             if 0 < began <= wall:
                 age = max(wall - began, 1)
             assumed_age = max(age, TENTATIVE_SECONDS) if age > 0 else UNKNOWN_AGE
@@ -114,7 +114,9 @@ class OwnClaims:
     def published_values(self) -> dict[str, int]:
         """The values to publish: the age of each contested claim, and the start of each configured claim."""
         claims = self._claims.items()
-        starts = {seniority.start_of(claim): state.configured_at for claim, state in claims if state.configured_at}
+        starts = {
+            seniority.start_time_key(claim): state.configured_at for claim, state in claims if state.configured_at
+        }
         return starts | {claim: state.published_age for claim, state in claims if state.published_age}
 
     def next_check(self) -> float | None:

@@ -129,7 +129,7 @@ class MeshIpv4:
         report_expiries = (until for until, _ in self._losses)
         times = (*takeovers.values(), self._claims.next_check(), self.configured.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
-        found = shares.routes(
+        found = shares.choose_routers(
             self._network, self._own, shared, lambda node: node not in pruned, self._subnet_routers, stopped
         )
         self._subnet_routers = {network: node for network, node in found.items() if self._accepts(network)}
@@ -178,7 +178,7 @@ class MeshIpv4:
         kept, owners = self._defend_ranges(facts, now)
         if self.initial_sync.is_awaited:
             allowed = [share for share in allowed if share.location in kept.values()]
-        chosen = shares.with_ranges(allowed, owners, self._lost_ranges)
+        chosen = shares.allocate_ranges(allowed, owners, self._lost_ranges)
         self.shares = tuple(self._drop_taken_range(share, owners) for share in chosen)
 
     def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:

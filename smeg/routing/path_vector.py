@@ -37,9 +37,9 @@ from smeg.model.routes.load_balancing import (
     OVERLAY_BITS,
     PARTS,
     bridge_cost,
+    choose_exit,
     link_costs,
     prefixes,
-    rendezvous,
     shards,
     tie_breaker,
 )
@@ -325,7 +325,7 @@ class PathVector:
             return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
         meshes = {each.via: each.mesh for each in chosen}
         weights = {each.via: each.route.hops[0].weight for each in chosen}
-        originators = {part: rendezvous(self._own, part, weights) for part in _shard(prefix, shard_bits)}
+        originators = {part: choose_exit(self._own, part, weights) for part in _shard(prefix, shard_bits)}
         return [(meshes[via], Route(part, via)) for part, via in originators.items()]
 
     def advertisement(self, mesh: str, prefix: IPv6Network) -> Advertisement | None:

@@ -20,7 +20,7 @@ def base_version_conflict(state: MergedState, version: int | None) -> str | None
     in_force = f"version {current}" if current else "no rules"
     if version > state.highest_number:
         return f"the text names `# version: {version}`, but the mesh has no such version: it has {in_force}"
-    if 0 < version <= state.disputed:
+    if 0 < version <= state.last_conflicting_number:
         return f"another admin has changed the rules at the time of version {version} or since: the mesh has {in_force}"
     return None
 

@@ -14,7 +14,7 @@ from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import ALL_MESHES, EVERYTHING
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
-from smeg.model.devices.networks import Network, disjoint_from, is_within, merged, parse_networks
+from smeg.model.devices.networks import Network, collapse_networks, disjoint_from, is_within, parse_networks
 from smeg.steps.device_options import read_options
 
 MAX_SEARCH_DOMAINS = 3
@@ -88,13 +88,13 @@ class FilePlan(Struct, frozen=True, dict=True):
         peer, host_routes = self.peer, parse_networks(self.host["routed"])
         on_peer = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
         via_members = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
-        if str(network) != ALL_MESHES and not is_within(network, merged([*on_peer, *via_members])):
+        if str(network) != ALL_MESHES and not is_within(network, collapse_networks([*on_peer, *via_members])):
             reason = f"{peer['name']} neither shares this network nor reaches it through a member"
             hint = "`smeg-cli shares` lists the shared subnets; for the internet, use --exit"
         elif not disjoint_from([network], self.endpoint_addresses):
             reason = "it contains an endpoint of the device, which would cause a routing loop"
             hint = "use its mapped subnet, which `smeg-cli shares` shows, or give another --endpoint"
-        elif not is_within(network, merged(on_peer)) and not disjoint_from([network], host_routes):
+        elif not is_within(network, collapse_networks(on_peer)) and not disjoint_from([network], host_routes):
             precedence = "which takes precedence over the shared subnet"
             reason = f"{peer['name']} has its own route to these addresses, {precedence}"
             hint = "use its mapped subnet, which `smeg-cli shares` shows"
@@ -119,16 +119,16 @@ class FilePlan(Struct, frozen=True, dict=True):
         candidates = [] if RANGES in self.options.networks else [ip_network(ALL_MESHES)]
         all_meshes = disjoint_from(candidates, self.endpoint_addresses)
         own = [each for each in self.requested_networks if is_within(ip_network(self.peer["address"]), [each])]
-        return [*(all_meshes or merged(own)), ip_network(self.peer["ipv4_network"])]
+        return [*(all_meshes or collapse_networks(own)), ip_network(self.peer["ipv4_network"])]
 
     @cached_property
     def extra_networks(self) -> list[Network]:
         """The requested networks outside the overlay prefixes, aggregated and cut to `MAX_NETWORKS`."""
         loop_free = disjoint_from(self.requested_networks, self.endpoint_addresses)
         usable = [each for each in loop_free if not is_within(each, self._mesh_networks)]
-        while len(merged(usable)) > MAX_NETWORKS:
+        while len(collapse_networks(usable)) > MAX_NETWORKS:
             usable.pop()
-        return merged(usable)
+        return collapse_networks(usable)
 
     @cached_property
     def allowed_ips(self) -> list[Network]:

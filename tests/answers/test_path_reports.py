@@ -119,7 +119,7 @@ def test_each_change_of_a_path_is_logged_once() -> None:
 
 def test_tcp_is_logged_once_packets_take_it() -> None:
     fed, (one, *_) = FedDashboard(), OTHERS
-    fed.feed(m.PathStates(HOME.id, {one.key: PathState(own_tcp=LOCAL)}))
+    fed.feed(m.PathStates(HOME.id, {one.key: PathState(initiated_tcp=LOCAL)}))
     assert fed.logged() == []
     fed.change(tcp={one.key: LOCAL.port})
     fed.change()

@@ -11,7 +11,7 @@ from ipaddress import IPv6Address, IPv6Network
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.model.routes.load_balancing import rendezvous, shards
+from smeg.model.routes.load_balancing import choose_exit, shards
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON
@@ -45,7 +45,7 @@ def predicted(network: TwoUplinks) -> dict[str, str]:
     found: dict[str, str] = {}
     for site in SITES:
         (part,) = (part for part in parts if IPv6Address(site) in part)
-        found[site] = names[rendezvous(key(NEAR, network), part, dict.fromkeys(names, 1))]
+        found[site] = names[choose_exit(key(NEAR, network), part, dict.fromkeys(names, 1))]
     return found
 
 

@@ -15,7 +15,7 @@ from ipaddress import IPv6Network
 from hypothesis import HealthCheck, settings
 
 from smeg.documents.addresses import mesh_id
-from smeg.documents.admin_documents import confirmation_part, seal_confirmation, seal_lasting
+from smeg.documents.admin_documents import confirmation_part, seal_confirmation, seal_permanent_eviction
 from smeg.documents.annexes import Annex, read_annex, seal_annex
 from smeg.documents.certificates import (
     EVERYWHERE,
@@ -263,7 +263,7 @@ class MadeMesh:
     def lasting_evict(self, node: Node, admitted: Iterable[Node] = (), closed: bool = False) -> Document:
         """An evict that lasts: a later ordinary evict of the same node does not replace it."""
         evict = eviction_of(self.evict(node, admitted))
-        return seal_lasting(self.id, evict, self.admin, self.admin_seed, evict.staying, closed)
+        return seal_permanent_eviction(self.id, evict, self.admin, self.admin_seed, evict.staying, closed)
 
     def confirm(self, nodes: Iterable[Node], serial: int = 1) -> list[Document]:
         """The signed lists with which an admin confirms that these nodes stay members."""
@@ -285,7 +285,7 @@ class MadeMesh:
         """Ends an invite. The nodes in `users`, which joined with it, stay members."""
         keep, key = frozenset(node.key[:8] for node in users), invite.document.hash
         end = seal_evict(self.id, cancellation_key(key), 1, self.admin, self.admin_seed, frozenset(), "", key)
-        return seal_lasting(self.id, eviction_of(end), self.admin, self.admin_seed, keep, True)
+        return seal_permanent_eviction(self.id, eviction_of(end), self.admin, self.admin_seed, keep, True)
 
     def _bare(self, label: str, serial: int) -> Node:
         base = f"{self.label}/node/{label}"

@@ -101,7 +101,7 @@ def test_an_older_kernel_keeps_its_router_advertisements_when_ipv6_forwarding_is
     *first, last = plan.sysctls.items()
     assert last == (GLOBAL_FORWARDING[6], "1")
     assert ("ipv6/conf/wan/accept_ra", "2") in first
-    assert not plan.lasting_sysctls, "it is off again afterwards"
+    assert not plan.persistent_sysctls, "it is off again afterwards"
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_a_bridge_turns_on_no_more_than_it_needs_and_may(mode: Mode, is_old: boo
 
 
 def test_forwarding_host_makes_a_router_for_good() -> None:
-    assert GLOBAL_FORWARDING[6] in Case(advertised=frozenset({ADVERTISED}), mode=Mode.HOST).plan().lasting_sysctls
+    assert GLOBAL_FORWARDING[6] in Case(advertised=frozenset({ADVERTISED}), mode=Mode.HOST).plan().persistent_sysctls
 
 
 @pytest.mark.slow

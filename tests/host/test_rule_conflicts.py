@@ -1,11 +1,11 @@
 """smegmesh overtakes the rule of another VPN, but does not race it."""
 
 from smeg.host.rule_conflicts import RulePreemption
-from smeg.model.host_setup.kernel_routing import Diversion
+from smeg.model.host_setup.kernel_routing import FullTunnelRule
 
 
 def vpn(priority):
-    return Diversion(priority, 51820, "wg0", True)
+    return FullTunnelRule(priority, 51820, "wg0", True)
 
 
 def test_a_program_that_keeps_overtaking_wins_until_its_rule_goes():

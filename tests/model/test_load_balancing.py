@@ -16,10 +16,10 @@ from smeg.model.routes.load_balancing import (
     ALL_PARTS,
     PARTS,
     bridge_cost,
+    choose_exit,
     link_costs,
     part_of,
     prefixes,
-    rendezvous,
     shards,
 )
 from tests.helpers.builders import QUICK
@@ -67,14 +67,14 @@ def test_a_bridge_gets_what_its_weight_says(weights: tuple[int, ...]) -> None:
 
 def test_twenty_exits_share_ten_thousand_keys_evenly() -> None:
     exits = {key(number): 1 for number in range(20)}
-    load = Counter(rendezvous(key(1000 + number), LAN, exits) for number in range(10_000))
+    load = Counter(choose_exit(key(1000 + number), LAN, exits) for number in range(10_000))
     assert max(load.values()) <= 1.15 * 10_000 / 20
 
 
 @pytest.mark.parametrize("weights", [(1, 2), (1, 3, 4), (5, 1)])
 def test_an_exit_gets_what_its_weight_says(weights: tuple[int, ...]) -> None:
     exits = {key(number): weight for number, weight in enumerate(weights)}
-    load = Counter(rendezvous(key(1000 + number), LAN, exits) for number in range(10_000))
+    load = Counter(choose_exit(key(1000 + number), LAN, exits) for number in range(10_000))
     for number, weight in enumerate(weights):
         assert load[key(number)] == pytest.approx(10_000 * weight / sum(weights), rel=0.06)
 
@@ -83,9 +83,9 @@ def test_an_exit_gets_what_its_weight_says(weights: tuple[int, ...]) -> None:
 @given(st.sets(st.integers(0, 50), min_size=2, max_size=8), st.integers(100, 10_000))
 def test_when_an_exit_goes_only_those_move_that_had_it(numbers: set[int], node: int) -> None:
     exits = {key(number): 1 for number in numbers}
-    before = rendezvous(key(node), LAN, exits)
+    before = choose_exit(key(node), LAN, exits)
     for gone in exits:
-        after = rendezvous(key(node), LAN, {exit_: 1 for exit_ in exits if exit_ != gone})
+        after = choose_exit(key(node), LAN, {exit_: 1 for exit_ in exits if exit_ != gone})
         assert (after == before) == (gone != before)
 
 
@@ -93,5 +93,5 @@ def test_a_prefix_that_is_split_makes_one_node_use_several_exits() -> None:
     exits = {key(number): 1 for number in range(4)}
     parts = list(shards(IPv6Network("::/0"), 4))
     assert len(parts) == 16
-    assert len({rendezvous(key(9), part, exits) for part in parts}) > 1
+    assert len({choose_exit(key(9), part, exits) for part in parts}) > 1
     assert list(shards(IPv6Network("2001:db8::1/128"), 4)) == [IPv6Network("2001:db8::1/128")]

@@ -10,7 +10,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.model.routes.shares import FIRST_RANGE, Share, body, range_holders, range_of, read_body, routes, with_ranges
+from smeg.model.routes.shares import (
+    FIRST_RANGE,
+    Share,
+    allocate_ranges,
+    body,
+    choose_routers,
+    range_holders,
+    range_of,
+    read_body,
+)
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK
 
@@ -29,7 +38,7 @@ def settled(
     """The networks and ranges that the nodes publish after each has heard the others three times."""
     for _ in range(3):
         for node in reversed(sorted(wanted)):
-            published = {**published, node: with_ranges(wanted[node], range_holders(published))}
+            published = {**published, node: allocate_ranges(wanted[node], range_holders(published))}
     return published
 
 
@@ -37,7 +46,7 @@ def settled(
 @given(st.dictionaries(st.sampled_from(nodes), st.sets(locations, max_size=4), min_size=1))
 def test_after_a_partition_each_location_has_a_range_of_its_own(wanted) -> None:
     # On each side of the partition, nodes chose ranges without knowing those of the others.
-    apart = {node: with_ranges(shares, {}) for node, shares in wanted.items()}
+    apart = {node: allocate_ranges(shares, {}) for node, shares in wanted.items()}
     found = settled(wanted, apart)
     ranges: dict[int, set[object]] = {}
     numbers: dict[object, set[int]] = {}
@@ -59,11 +68,11 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
     own, one, other = nodes[:3]
     wide, chosen = IPv4Network("10.0.0.0/12"), IPv4Network("172.16.0.0/12")
     oslo, bern = Share(wide, "oslo", chosen), Share(wide, "bern", chosen)
-    shared = {one: with_ranges([oslo], {}), other: with_ranges([bern], {chosen: oslo.location})}
+    shared = {one: allocate_ranges([oslo], {}), other: allocate_ranges([bern], {chosen: oslo.location})}
     assert shared == {one: (oslo,), other: (bern,)}
     assert read_body(body([oslo])) == (oslo,)
-    assert routes(MESH, own, shared, lambda node: True, {}) == {chosen: one, wide: other}
-    assert with_ranges([replace(oslo, range=0)], range_holders(shared)) == (replace(oslo, range=0),)
+    assert choose_routers(MESH, own, shared, lambda node: True, {}) == {chosen: one, wide: other}
+    assert allocate_ranges([replace(oslo, range=0)], range_holders(shared)) == (replace(oslo, range=0),)
 
 
 @pytest.mark.parametrize(
@@ -94,7 +103,7 @@ def test_two_sites_are_reached_at_once_and_nodes_replace_each_other() -> None:
     dead: set[NodeKey] = set()
 
     def chosen(before: dict[IPv4Network, NodeKey], seen_by: NodeKey = own) -> dict[IPv4Network, NodeKey]:
-        return routes(MESH, seen_by, shared, lambda node: node not in dead, before)
+        return choose_routers(MESH, seen_by, shared, lambda node: node not in dead, before)
 
     first = chosen({})
     assert first == {ranges[0]: one, ranges[1]: other, HOME: other}, "bern comes first in the alphabet"

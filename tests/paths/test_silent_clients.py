@@ -55,9 +55,9 @@ def test_each_member_asks_once_and_restarts_are_rate_limited() -> None:
 
 
 def test_a_client_that_hears_nobody_queues_no_requests_at_its_relay() -> None:
-    def messages(*hears_nobody: bool) -> int:
+    def messages(*is_isolated: bool) -> int:
         mesh = Mesh()
-        for each in hears_nobody:
+        for each in is_isolated:
             mesh.send(CLIENT.key, m.IsolationChanged(MESH.id, each))
         mesh.send(CLIENT.key, m.TunnelsPolled(MESH.id, {}, silent_through_relay=frozenset({OTHERS[0]})))
         mesh.run(30.0)

@@ -154,7 +154,7 @@ def sharing(site: str, chosen: shares.Range = 0) -> RoutePolicy:
 
 def sites_with_one_range() -> tuple[str, str]:
     def drawn(site: str) -> shares.Range:
-        return shares.with_ranges([Share(OFFICE, site)], {})[0].range
+        return shares.allocate_ranges([Share(OFFICE, site)], {})[0].range
 
     return "oslo", next(site for site in (f"site{number}" for number in range(999)) if drawn(site) == drawn("oslo"))
 

@@ -10,7 +10,7 @@ from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model.membership.name_resolution import ambiguous, suggestion
+from smeg.model.membership.name_resolution import ambiguous_name_error, suggestion
 from smeg.rules.entities import Entity, Kind, as_network, host_name_resolver
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
@@ -99,7 +99,7 @@ class ConnectionCheck:
             found = [each for each in found if not self._is_offline(each.entity)]
             if len(found) != 1:
                 choices = [each.alias if each.kind is Kind.DEVICE else f"{each.name} {each.id}" for each in hosts]
-                raise ambiguous(name, choices)
+                raise ambiguous_name_error(name, choices)
         if len(found) > 1:
             message = f"{name!r} could be any of {len(found)} members or networks"
             raise LocalError("ambiguous-node", message, "`smeg-cli members` and `smeg-cli shares` list them")

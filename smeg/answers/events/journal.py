@@ -95,10 +95,10 @@ class Journal:
     def record_isolation(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
         """Record and return an event if this node is isolated for a new reason, or is no longer isolated."""
         events = []
-        if not view.hears_nobody and view.id in self._isolation:
+        if not view.is_isolated and view.id in self._isolation:
             solved = self._isolation.pop(view.id)
             events.append(Event("solved", view.name, text=solved.message, code=solved.code))
-        if view.hears_nobody and view.dialled:
+        if view.is_isolated and view.dialled:
             for problem in isolation_problems(view, own):
                 if problem != self._isolation.get(view.id):
                     self._isolation[view.id] = problem
@@ -179,11 +179,11 @@ def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView)
             key = old.members.ranks.keys[rank]
             kind = "quarantined" if key in new.quarantined else _KIND_BY_REASON.get(reasons.get(key, ""), "gone")
             yield _member_event(kind, old.members[key], view)
-        for rank in diff.come[:MAX_PER_CHANGE]:
+        for rank in diff.added_ranks[:MAX_PER_CHANGE]:
             member = new.members[new.members.ranks.keys[rank]]
             yield _member_event("joined", member, view, f"as {member.role.value}, {member.address}")
-        if len(diff.come) > MAX_PER_CHANGE:
-            yield Event("joined", view.name, text=f"{len(diff.come) - MAX_PER_CHANGE} more members")
+        if len(diff.added_ranks) > MAX_PER_CHANGE:
+            yield Event("joined", view.name, text=f"{len(diff.added_ranks) - MAX_PER_CHANGE} more members")
 
 
 def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshView) -> Iterator[Event]:

@@ -20,7 +20,7 @@ from smeg.interface.wg_quick import ALL_MESHES
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import MESH_DNS, RANGES, FileInputs, FileOptions
-from smeg.model.devices.networks import Network, disjoint_from, is_within, merged, parse_networks
+from smeg.model.devices.networks import Network, collapse_networks, disjoint_from, is_within, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
@@ -93,7 +93,7 @@ class DeviceFiles:
         elif RANGES not in file.options.networks:
             wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
         routable, allowed_ips = disjoint_from(wanted, parse_networks(endpoints)), parse_networks(file.networks)
-        return merged([each for each in routable if not is_within(each, allowed_ips)])
+        return collapse_networks([each for each in routable if not is_within(each, allowed_ips)])
 
     def _always_routed(self, peer: NodeKey) -> list[Network]:
         """The mapped subnets and the IPv6 prefixes, without those inside the overlay's own networks."""
@@ -110,7 +110,7 @@ class DeviceFiles:
         view = self._view
         advertised = view.advertisements.advertisements if view.advertisements is not None else ()
         used = (overlay_prefix(view.id), *self._ipv6_prefixes(self._own), *advertised)
-        return merged([prefix for prefix in used if prefix.subnet_of(_ALL_MESHES)])
+        return collapse_networks([prefix for prefix in used if prefix.subnet_of(_ALL_MESHES)])
 
     def _ipv4_shared_by(self, peer: NodeKey) -> list[Network]:
         facts = self._view.facts

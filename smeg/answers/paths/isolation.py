@@ -51,7 +51,7 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     is_diallable = member.record.diallable and not is_client
     lost = _lost_addresses(view, member) if is_diallable else []
     others = peers if is_client else [key for key in view.table if key != own]
-    if not view.hears_nobody or not others or (is_diallable and not lost):
+    if not view.is_isolated or not others or (is_diallable and not lost):
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]

@@ -245,7 +245,7 @@ def _silence_reason(view: MeshView, key: NodeKey, now: float) -> str:
         return f"WireGuard gets no answer from {name}{cause_clause(view, key)}"
     symptom = f"neither WireGuard nor gossip got an answer from {name}"
     # Blame a firewall only once a failed member would have been pruned, and only if this host is online.
-    is_alive = not view.hears_nobody and view.history.seconds_unchanged(key, now) >= UNDIAGNOSED_SECONDS
+    is_alive = not view.is_isolated and view.history.seconds_unchanged(key, now) >= UNDIAGNOSED_SECONDS
     return f"{symptom}, but it is alive: does a firewall separate the two hosts?" if is_alive else symptom
 
 

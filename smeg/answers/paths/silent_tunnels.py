@@ -13,7 +13,7 @@ from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.model.tunnels.path_state import AT_REST, Cause, Diagnosis
+from smeg.model.tunnels.path_state import DEFAULT_STATE, Cause, Diagnosis
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
 
 DIAGNOSED_SECONDS = 3.0
@@ -91,7 +91,7 @@ def best_diagnosed(view: MeshView, members: list[NodeKey]) -> NodeKey:
 
 
 def _diagnosis(view: MeshView, member: NodeKey) -> Diagnosis | None:
-    return view.path_states.get(member, AT_REST).diagnosis
+    return view.path_states.get(member, DEFAULT_STATE).diagnosis
 
 
 def _port(view: MeshView, member: NodeKey) -> int:

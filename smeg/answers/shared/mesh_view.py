@@ -30,9 +30,9 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
-    ambiguous,
+    ambiguous_name_error,
     describe_member,
-    named_members,
+    member_candidates,
     names_of,
     unknown_node,
 )
@@ -102,7 +102,7 @@ class MeshView(Struct):
     """The endpoints at which members have served an invitation code, by CurveZMQ key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
-    hears_nobody: bool = False
+    is_isolated: bool = False
     dialled: tuple[m.DialledEndpoint, ...] = ()
     """The results of dialling peers while this node hears no member."""
     last_contact: m.FirstContact | None = None
@@ -125,7 +125,7 @@ class MeshView(Struct):
             case m.PeersDialled():
                 self.dialled = message.endpoints
             case m.IsolationChanged():
-                self.hears_nobody = message.hears_nobody
+                self.is_isolated = message.is_isolated
             case m.OverloadChanged():
                 self.is_overloaded = message.is_overloaded
             case m.MeshStarted():
@@ -356,7 +356,7 @@ def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[Mes
     dead = {key for view in views.values() for key in view.pruned}
     gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
     former = (Candidate(key, node_id(key), rank=1) for key in gone)
-    found = NameResolver((*named_members(members), *former)).meanings(text)
+    found = NameResolver((*member_candidates(members), *former)).meanings(text)
     matches = {key: members[key] for key in found if key in members}
     if not matches:
         no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
@@ -367,5 +367,5 @@ def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[Mes
     alive = {key: member for key, member in matches.items() if key not in dead}
     holders = name_keepers(members, alive or matches)
     if len(holders) > 1:
-        raise ambiguous(text, [describe_member(matches[each], each in dead) for each in holders])
+        raise ambiguous_name_error(text, [describe_member(matches[each], each in dead) for each in holders])
     return [(view, holders[0]) for view in views.values() if holders[0] in view.table]

@@ -74,9 +74,9 @@ class PathHistory:
                 self.wireguard.clear()
                 self.gossip.clear()
             case m.IsolationChanged():
-                if self._hears_nobody and not message.hears_nobody:
+                if self._hears_nobody and not message.is_isolated:
                     self._interrupted_at = now
-                self._hears_nobody = message.hears_nobody
+                self._hears_nobody = message.is_isolated
             case m.LivenessChanged():
                 was_absent, self._absent = self._absent, message.pruned | message.down
                 recent = {key: at for key, at in self._absent_since.items() if now < at + ABSENT_SECONDS}

@@ -52,7 +52,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     gets no response is a problem instead (`path_problems`)."""
     unresponsive = view.silent_tunnels.keys()
     behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
-    if view.hears_nobody or not (unresponsive | behind_relays) - view.pruned:
+    if view.is_isolated or not (unresponsive | behind_relays) - view.pruned:
         return []
     paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
     unreached = [
@@ -92,7 +92,7 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
         names = _names(view, blocked)
         message = f"UDP packets got no answer between this host and {names}; using TCP, which is slower"
-        if initiated := [key for key in blocked if view.path_states[key].own_tcp]:
+        if initiated := [key for key in blocked if view.path_states[key].initiated_tcp]:
             found.append(diagnosed_problem(UDP_BLOCKED, message, view, best_diagnosed(view, initiated)))
         else:
             found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))

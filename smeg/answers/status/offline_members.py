@@ -35,7 +35,7 @@ def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fau
         return []
     absent = [member for member in others if view.history.stays_absent(member.key, now)]
     # A node that hears nobody cannot know which members are absent.
-    if view.hears_nobody or (absent == others and not view.down):
+    if view.is_isolated or (absent == others and not view.down):
         is_suspicious = is_own_fault or any(_is_normally_online(view, view.table[own], member) for member in others)
         return [isolation_note(view)] if is_suspicious else []
     notes = list(_dependency_notes(view, absent)) if absent else []

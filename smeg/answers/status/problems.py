@@ -84,7 +84,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     """One problem for all unreachable live peers. Those whose daemons are down have removed their tunnels anyway."""
     running = (key for key in view.silent_tunnels if key in view.table and key not in view.down)
     silent = list(filter(view.table.rings.is_peer, running))
-    if not silent or view.hears_nobody:
+    if not silent or view.is_isolated:
         return []
     paths = PathReport(view, own, now)
     # `silent` is the duration of the outage. It is missing while a relay carries the traffic.

@@ -142,9 +142,9 @@ def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]
         yield AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface)
     if opening.beyond:  # From members to networks outside the meshes, and the replies.
         yield AcceptRule(f"{name} out", interface)
-        # For `guarded` networks, smegmesh's own table drops all but replies, so no conntrack rule is needed here.
-        if opening.guarded and chain.writable_view != chain:
-            yield from (AcceptRule(f"{name} answers of {each}", "", interface, each) for each in opening.guarded)
+        # For `untracked` networks, smegmesh's own table drops all but replies, so no conntrack rule is needed here.
+        if opening.untracked and chain.writable_view != chain:
+            yield from (AcceptRule(f"{name} answers of {each}", "", interface, each) for each in opening.untracked)
         else:
             yield AcceptRule(f"{name} answers", "", interface, established=True)
     for network in opening.behind:  # Shared subnets, whose hosts may connect into the mesh.

@@ -122,7 +122,7 @@ def start_attempt(own_key: Secret, request: m.DialBack, resolve: Resolve, now: f
     network, record = read_local_network(), request.member.record
     published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
     gossip, tunnel = (proven_endpoints(request.address, _resolved(each, resolve, now), network) for each in published)
-    echo = Echo(request.pinged, mark=ROUTINE_TEST_PREFIX) if request.pinged else None
+    echo = Echo(request.ping_address, mark=ROUTINE_TEST_PREFIX) if request.ping_address else None
     timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
     deadline = now + timeout if gossip.endpoints or echo is not None else now
     families = {family_of(endpoint.host) for endpoint in tunnel.endpoints}

@@ -25,9 +25,9 @@ from smeg.model.host_setup.kernel_routing import (
     LOCAL_TABLE,
     MAIN_TABLE,
     SINK_INTERFACE,
-    Diversion,
     ForeignRule,
     ForeignRuleSummary,
+    FullTunnelRule,
     ListedRoute,
     Network,
 )
@@ -93,7 +93,7 @@ def _summarize_rules(
     # A rule for the main table is a diversion, too, if it precedes smegmesh's rules for shared subnets.
     if first and first.table in interfaces and (first.table != MAIN_TABLE or first.priority < INTERFACE_RULES.stop):
         name = interfaces[first.table]
-        diversion = Diversion(first.priority, first.table, name, is_tunnel(name))
+        diversion = FullTunnelRule(first.priority, first.table, name, is_tunnel(name))
     return ForeignRuleSummary(local_priority, first is not None, diversion, tuple(listed))
 
 

@@ -73,7 +73,7 @@ class HostReconciler:
             plan = build_fallback_plan()
             sysctl_problem = self._sysctls.restore(plan.sysctls)
         routing_problems = self._routing.apply(plan, interfaces)
-        sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.lasting_sysctls) or sysctl_problem
+        sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.persistent_sysctls) or sysctl_problem
         return ApplyResult(
             table_error=error,
             kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),

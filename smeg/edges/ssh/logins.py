@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from ipaddress import IPv6Address
 
-from smeg.documents.addresses import NODE_ID
+from smeg.documents.addresses import NODE_ID_LENGTH
 from smeg.edges.ssh.accounts import Account, ssh_accounts
 from smeg.edges.ssh.connection import Connection, first_accepted
 from smeg.edges.ssh.destinations import Destination

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from smeg.commands.members import EVICT, Evicted, EvictRequest, Guest
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import seal_lasting
+from smeg.documents.admin_documents import seal_permanent_eviction
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
 from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction, seal_evict
@@ -124,10 +124,12 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
     # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
     # invitation stays open, and peers only refuse to admit more nodes with it.
     closed = len(all_kept) <= MAX_LIST_ENTRIES
-    lasting = seal_lasting(mesh, read_as_eviction(document), by, secret, all_kept if closed else kept, closed, wall)
+    lasting = seal_permanent_eviction(
+        mesh, read_as_eviction(document), by, secret, all_kept if closed else kept, closed, wall
+    )
     signed = [by, document, lasting]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
-        signed.append(seal_lasting(mesh, earlier, by, secret, earlier.staying, earlier.closed, wall))
+        signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, wall))
     return [each.raw for each in signed]
 
 

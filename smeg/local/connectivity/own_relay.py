@@ -47,7 +47,7 @@ class OwnRelay:
                 self._next_hops = frozenset(route.via for route in (*message.routes, *message.own_routes))
             case m.PathsChanged():
                 self._direct_peers = direct_peers(message.hops, self._members)
-                self._unfit_relays = message.unfit
+                self._unfit_relays = message.unusable_relays
             case m.TunnelsPolled():
                 self._unresponsive = frozenset(message.silent)
             case m.PeerLagChanged():

@@ -34,7 +34,7 @@ def range_claim(mapped_subnet: int | IPv4Network) -> str:
     return f"range {mapped_subnet}"
 
 
-def start_of(claim: str) -> str:
+def start_time_key(claim: str) -> str:
     """The annex key for the time at which a claim began, in seconds since 1970."""
     return f"{claim} since"
 

@@ -27,7 +27,7 @@ def disjoint_from(networks: Iterable[Network], avoided: Collection[Network]) -> 
     return [each for each in networks if not any(other[0] in each or each[0] in other for other in avoided)]
 
 
-def merged(networks: Collection[Network]) -> list[Network]:
+def collapse_networks(networks: Collection[Network]) -> list[Network]:
     """The shortest list with the same addresses, IPv4 first."""
     ipv4 = collapse_addresses(network for network in networks if isinstance(network, IPv4Network))
     ipv6 = collapse_addresses(network for network in networks if isinstance(network, IPv6Network))

@@ -24,7 +24,7 @@ class Opening(Struct, frozen=True):
     """The networks routed through the interface, except default routes. firewalld cannot match interfaces."""
     dns_port: int = 0
     """The port of this host to which the DNS queries of members are redirected, by UDP and TCP; 0 for none."""
-    guarded: tuple[IPv4Network | IPv6Network, ...] = ()
+    untracked: tuple[IPv4Network | IPv6Network, ...] = ()
     """Networks from which all packets may be allowed without connection tracking, because smegmesh's own nftables table
     drops all but replies. Empty if that does not hold for all sources of replies."""
 

@@ -170,7 +170,7 @@ class HostPlan(Struct, frozen=True):
     rules: frozenset[RoutingRule] = frozenset()
     sysctls: Sysctls = field(default_factory=dict)
     """In the order in which they are set. Each gets its former value back when a later plan lacks it."""
-    lasting_sysctls: frozenset[str] = frozenset()
+    persistent_sysctls: frozenset[str] = frozenset()
     """The sysctls that are not restored, because the host's owner wants their values."""
     openings: tuple[Opening, ...] = ()
     clashes: Mapping[str, Problem] = field(default_factory=dict)

@@ -172,7 +172,7 @@ class ForeignRule(Struct, frozen=True):
         return bool(self.table) and not any(selectors) and bool(self.mark) == self.is_inverted and self.suppress == ANY
 
 
-class Diversion(Struct, frozen=True):
+class FullTunnelRule(Struct, frozen=True):
     """A foreign rule that sends all traffic to a table with a default route, as a full-tunnel VPN does."""
 
     priority: int
@@ -187,7 +187,7 @@ class ForeignRuleSummary(Struct, frozen=True):
     local_priority: int = 0
     """The priority of the rule for the `local` table."""
     has_main_rule: bool = True
-    diversion: Diversion | None = None
+    diversion: FullTunnelRule | None = None
     """The first full-tunnel rule, if it comes before the rule for the main table."""
     listed: tuple[ForeignRule, ...] = ()
     """In the order in which the kernel applies them."""

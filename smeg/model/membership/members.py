@@ -37,7 +37,7 @@ class RankChanges:
         removed, added = sorted_differences(before.keys, after.keys)
         self.gone = [bisect_left(before.keys, key) for key in reversed(removed)]
         """Ranks of the removed keys in the old list, highest first."""
-        self.come = [bisect_left(after.keys, key) for key in added]
+        self.added_ranks = [bisect_left(after.keys, key) for key in added]
         """Ranks of the added keys in the new list, lowest first."""
 
     def translate(self, bits: int) -> int:
@@ -47,7 +47,7 @@ class RankChanges:
         for rank in self.gone:
             lower = bits & ((1 << rank) - 1)
             bits = ((bits >> (rank + 1)) << rank) | lower
-        for rank in self.come:
+        for rank in self.added_ranks:
             lower = bits & ((1 << rank) - 1)
             bits = ((bits >> rank) << (rank + 1)) | lower
         return bits

@@ -6,7 +6,7 @@ Members choose their names, aliases and device names, but not their ids, so ids 
 2. A name matches all that have it. From `MIN_ID_PREFIX` characters on, it also matches as an id prefix.
 3. A shorter text matches as an id prefix only if it is nobody's name.
 
-Callers refuse a text with several matches (`meanings`), using `ambiguous`.
+Callers refuse a text with several matches (`meanings`), using `ambiguous_name_error`.
 """
 
 from __future__ import annotations
@@ -101,11 +101,11 @@ def names_of(member: Member) -> tuple[str, ...]:
     return (member.record.name, alias) if alias else (member.record.name,)
 
 
-def named_members(members: Mapping[NodeKey, Member], rank: int = 0) -> Iterator[Candidate[NodeKey]]:
+def member_candidates(members: Mapping[NodeKey, Member], rank: int = 0) -> Iterator[Candidate[NodeKey]]:
     return (Candidate(key, node_id(key), names_of(member), rank) for key, member in members.items())
 
 
-def ambiguous(text: str, candidates: Sequence[str]) -> LocalError:
+def ambiguous_name_error(text: str, candidates: Sequence[str]) -> LocalError:
     """The error for a text with several matches. Each candidate has to show an id or an address."""
     more = len(candidates) - MAX_CANDIDATES
     listed = ", ".join(sorted(candidates)[:MAX_CANDIDATES]) + (f" and {more} more" if more > 0 else "")

@@ -90,7 +90,7 @@ def tie_breaker(node: NodeKey) -> int:
     return int.from_bytes(blake2b(node, digest_size=8, person=b"smeg-tie").digest(), "big")
 
 
-def rendezvous(node: NodeKey, prefix: IPv6Network, exits: Mapping[NodeKey, int]) -> NodeKey:
+def choose_exit(node: NodeKey, prefix: IPv6Network, exits: Mapping[NodeKey, int]) -> NodeKey:
     """The exit node that a node uses for a prefix, by weighted rendezvous hashing. `exits` maps keys to weights."""
     destination = prefix.network_address.packed + bytes([prefix.prefixlen])
     return min(exits, key=lambda key: (_variate(node, key, destination) / exits[key], key))

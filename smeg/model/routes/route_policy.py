@@ -98,7 +98,7 @@ class RoutePolicy:
     """Whether traffic may leave directly while there is no exit, which disables the kill switch."""
     local_names: bool = False
     """Whether queries to the local network's DNS server bypass the exit."""
-    awaits_host: bool = False
+    waits_for_host_setup: bool = False
     """Whether a new offer is advertised only after `AdvertisementsChecked` has said that the host is set up for it."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:

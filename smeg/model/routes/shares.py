@@ -192,7 +192,7 @@ def range_holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Lo
     return found
 
 
-def with_ranges(
+def allocate_ranges(
     wanted: Iterable[Share], holders: Mapping[Range, Location], lost: Collection[Range] = ()
 ) -> tuple[Share, ...]:
     """Allocate ranges for this node's subnets. A subnet keeps its current range. The ranges `lost` in conflicts are the
@@ -254,7 +254,7 @@ def held_range(mesh: IPv4Network, share: Share, holders: Mapping[Range, Location
     return range_of(mesh, share) if holders.get(share.range) == share.location else None
 
 
-def routes(
+def choose_routers(
     mesh: IPv4Network,
     own: NodeKey,
     shared: Mapping[NodeKey, Collection[Share]],

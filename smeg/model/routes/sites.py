@@ -20,7 +20,7 @@ class Sites(Struct, frozen=True):
     first_sites: Mapping[IPv4Network, str]
     """The site to which the real addresses of each shared subnet lead."""
 
-    def in_range(self, host: SubnetHost) -> IPv4Address | None:
+    def mapped_address(self, host: SubnetHost) -> IPv4Address | None:
         """The address of a host in the range of its site. None if its subnet has no range."""
         for (site, network), mapped_subnet in self.ranges.items():
             if site == host.site and host.address in network:
@@ -29,7 +29,7 @@ class Sites(Struct, frozen=True):
 
     def address_of(self, host: SubnetHost) -> IPv4Address | None:
         """The address at which members reach a host: the mapped one, or else the real one if that leads to its site."""
-        if (mapped := self.in_range(host)) is not None:
+        if (mapped := self.mapped_address(host)) is not None:
             return mapped
         containing = [network for network in self.first_sites if host.address in network]
         narrowest = max(containing, key=lambda network: network.prefixlen, default=None)

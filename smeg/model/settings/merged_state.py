@@ -154,10 +154,12 @@ class MergedState:
         return [each for each in permanent if summary(each.setting).content != in_force]
 
     @cached_property
-    def disputed(self) -> int:
+    def last_conflicting_number(self) -> int:
         """The highest version number that was signed concurrently with the current or an earlier winner. Up to it, one
         number may denote different values for different admins."""
-        numbers = [each.causal_context.disputed for each in self.settings if each.causal_context is not None]
+        numbers = [
+            each.causal_context.last_conflicting_number for each in self.settings if each.causal_context is not None
+        ]
         numbers += [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
         return max(numbers, default=0)
 
@@ -177,7 +179,7 @@ class MergedState:
         if self.winner is None:
             return not any(each.setting.value for each in highest_versions)
         all_carry_winner = all(each.change_id == self.winner.change.id for each in highest_versions)
-        return all_carry_winner and self.highest_number > self.disputed
+        return all_carry_winner and self.highest_number > self.last_conflicting_number
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:

@@ -102,7 +102,7 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
     ]
     if not overruled:
         return None
-    names = short_list(overruled)
+    names = abridged_list(overruled)
     message = f"in {mesh.name}, one admin granted a tag while another revoked it, so it is revoked: {names}"
     return TAGS_CONFLICT.problem(message)
 
@@ -120,12 +120,12 @@ def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     )
     if not (lost := split_dns_options.merge_with_names(*concurrent).lost):
         return None
-    names = short_list([key.removesuffix(".") for key in lost])
+    names = abridged_list([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
     return DNS_RECORDS_CONFLICT.problem(message)
 
 
-def short_list(words: list[str]) -> str:
+def abridged_list(words: list[str]) -> str:
     return ", ".join(sorted(words)[:MAX_NAMED]) + (" and more" if len(words) > MAX_NAMED else "")
 
 

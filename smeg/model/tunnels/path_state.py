@@ -1,6 +1,7 @@
 """Defines the state of the path to one member: what was negotiated with it, and the evidence from its tunnel.
 
-`smeg/paths/choice.py` chooses the path from this state. A member on a working default path has the state `AT_REST`.
+`smeg/paths/choice.py` chooses the path from this state. A member on a working default path has the state
+`DEFAULT_STATE`.
 """
 
 from __future__ import annotations
@@ -94,7 +95,7 @@ NO_AGREEMENT = Agreement()
 
 class PathState(Struct, frozen=True):
     agreement: Agreement = NO_AGREEMENT
-    own_tcp: Endpoint | None = None
+    initiated_tcp: Endpoint | None = None
     """The local endpoint of the tunnel over TCP that this node has initiated."""
     accepted_tcp: Endpoint | None = None
     """The local endpoint of the tunnel over TCP that the member has initiated."""
@@ -108,11 +109,11 @@ class PathState(Struct, frozen=True):
     @property
     def chosen_tcp(self) -> Endpoint | None:
         """The proxy endpoint to use, once the two ends have agreed on TCP and the Gossip actor has opened a port."""
-        return self.own_tcp if self.agreement.initiates_tcp else None
+        return self.initiated_tcp if self.agreement.initiates_tcp else None
 
     @property
     def tcp(self) -> Endpoint | None:
-        return self.own_tcp or self.accepted_tcp
+        return self.initiated_tcp or self.accepted_tcp
 
 
-AT_REST = PathState()
+DEFAULT_STATE = PathState()

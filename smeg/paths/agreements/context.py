@@ -90,7 +90,7 @@ class PathContext:
             case m.HostsReached():
                 self.gossips_only_via_localhost = message.hosts == {LOCALHOST}
             case m.IsolationChanged():
-                self.is_isolated = message.hears_nobody
+                self.is_isolated = message.is_isolated
             case m.TcpTunnels():
                 self.tcp = message
 

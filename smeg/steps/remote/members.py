@@ -11,7 +11,7 @@ from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import MAX_COLLISION, overlay_address
 from smeg.errors import LocalError
-from smeg.model.membership.name_resolution import Candidate, NameResolver, ambiguous, unknown_node
+from smeg.model.membership.name_resolution import Candidate, NameResolver, ambiguous_name_error, unknown_node
 from smeg.steps.remote.own_node import LocalNode
 
 
@@ -24,7 +24,7 @@ def find_members(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[Member
         if not matches:
             raise unknown_node(text, names=resolver.names())
         if len(matches) > 1:
-            raise ambiguous(text, [f"{row['name']} {row['node'][:SHORT_ID_LENGTH]}" for row in matches])
+            raise ambiguous_name_error(text, [f"{row['name']} {row['node'][:SHORT_ID_LENGTH]}" for row in matches])
         chosen[matches[0]["node"]] = matches[0]
     return list(chosen.values())
 

@@ -97,6 +97,6 @@ def open_during_a_reload(interface: str, firewall: str, moment: int) -> tuple[li
     return list(firewalls.ensure(*request).values()), was_reloaded
 
 
-def hints_after_opening(interface: str, guarded: tuple[str, ...]) -> list[str]:
-    opening = Opening(interface, 4, False, True, guarded=tuple(map(ip_network, guarded)))
+def hints_after_opening(interface: str, untracked: tuple[str, ...]) -> list[str]:
+    opening = Opening(interface, 4, False, True, untracked=tuple(map(ip_network, untracked)))
     return [each.hint for each in Firewalls().ensure([opening], [interface], True).values()]

@@ -247,11 +247,11 @@ def test_tables_with_flags_are_read_and_a_refused_rule_is_reported(gateway: Gate
     assert gateway.failures == []
 
 
-def open_without_iptables(gateway: Gateway, *guarded: str) -> list[str]:
+def open_without_iptables(gateway: Gateway, *untracked: str) -> list[str]:
     """Returns the hints of the problems."""
     hide = 'mount --bind /dev/null $(realpath $(which iptables-save)); exec "$@"'
     wrapper = ["unshare", "--mount", "sh", "-ec", hide, "sh"]
-    return call_on(gateway.host, hints_after_opening, HOME, guarded, wrapper=wrapper, env=SYSTEM)
+    return call_on(gateway.host, hints_after_opening, HOME, untracked, wrapper=wrapper, env=SYSTEM)
 
 
 def test_without_the_program_iptables_a_share_gets_rules_that_iptables_can_read(gateway: Gateway) -> None:

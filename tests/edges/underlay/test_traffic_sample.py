@@ -25,7 +25,7 @@ def dial_back() -> None:
     mesh = MadeMesh("home")
     node, store = mesh.founder("tested"), NodeStore(mesh.id)
     store.take([*node.certificates, node.record(1).raw])
-    request = m.DialBack(mesh.id, store.members[node.key], 1, "127.0.0.1", secret("dial-back"), pinged="::1")
+    request = m.DialBack(mesh.id, store.members[node.key], 1, "127.0.0.1", secret("dial-back"), ping_address="::1")
     with closing(start_attempt(secret("own"), request, lambda endpoints, now: (), 0.0)) as attempt:
         wait_for("the ping is answered", lambda: getattr(attempt.poll(1e9), "ping_answered", False), GENEROUS)
 

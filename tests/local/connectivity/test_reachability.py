@@ -117,7 +117,12 @@ class Wire:
                 self.dialled += 1
                 self.asked = message.to
                 found = m.DialledBack(
-                    MESH.id, NODES[0].key, attempt.number, self.dial(attempt), bool(attempt.pinged), attempt.address
+                    MESH.id,
+                    NODES[0].key,
+                    attempt.number,
+                    self.dial(attempt),
+                    bool(attempt.ping_address),
+                    attempt.address,
                 )
                 for answer in self.others[message.to].report_result(found, self.members, self.reach[message.to]):
                     assert isinstance(answer, m.SendMember)
@@ -400,7 +405,7 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
     store.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
     (attempt,) = backs.start_test(asked, store.members, 1000.0)
     assert isinstance(attempt, m.DialBack)
-    assert (attempt.member.record.wireguard, attempt.pinged) == ((), str(attempt.member.address)), "only pinged"
+    assert (attempt.member.record.wireguard, attempt.ping_address) == ((), str(attempt.member.address)), "only pinged"
 
 
 @pytest.mark.parametrize(("waited", "counts"), [(2.0, False), (9.0, True)])
