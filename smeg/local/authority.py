@@ -148,11 +148,8 @@ class Authority:
                     return certificate, seed
         if self._stored.root_seed is not None:
             return self.root()
-        raise LocalError(
-            "not-an-admin",
-            f"this node is not an admin of {self._stored.name}",
-            f"run this on an admin's machine; `smeg-cli admin list {self._stored.name}` lists all admins",
-        )
+        hint = f"run this on an admin's machine; `smeg-cli admin list {self._stored.name}` lists all admins"
+        raise LocalError("not-an-admin", f"this node is not an admin of {self._stored.name}", hint)
 
     def require_root(self) -> None:
         """Raise `LocalError` (`no-root-key`) unless the root key is on this node."""
@@ -162,11 +159,8 @@ class Authority:
         """The certificate of the root key, and the root key. Raises `LocalError` (`no-root-key`)."""
         seed = self._stored.root_seed
         if seed is None:
-            raise LocalError(
-                "no-root-key",
-                f"the root key of {self._stored.name} is not on this node",
-                "run this on the machine that created the mesh, or bring the key here with `smeg-cli root use FILE`",
-            )
+            hint = "run this on the machine that created the mesh, or bring the key here with `smeg-cli root use FILE`"
+            raise LocalError("no-root-key", f"the root key of {self._stored.name} is not on this node", hint)
         certificate = self._verifier.read(root_certificate(seed).raw)
         assert isinstance(certificate, AdminCertificate)
         return certificate, seed
@@ -184,11 +178,8 @@ class Authority:
             raise LocalError("bad-argument", f"cannot create the invitation: {error}", _SEE_HELP) from error
         via = _bootstrap_addresses(arguments.get("via", ()), contacts)
         if not via and not any(contact.endpoints for contact in contacts):
-            raise LocalError(
-                "no-endpoint",
-                "this node does not know an address where others can reach it",
-                "set publicEndpoint in the configuration",
-            )
+            message = "this node does not know an address where others can reach it"
+            raise LocalError("no-endpoint", message, "set publicEndpoint in the configuration")
         if len(prefixes) > MAX_PREFIXES:
             raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
         # The certificate of the root key never expires, so the lifetime needs its own cap.

@@ -117,6 +117,7 @@ class Mesh(Scheduled):
             case _, m.Published():
                 self._committer.published(message.number)
             case _, m.FactsChanged():
+                # Also deliver the changed parts of this state, such as `MembersChanged`.
                 before, self._last_facts = self._last_facts, message
                 out: list[Message] = []
                 for part in message.with_new_parts(before):
@@ -242,11 +243,11 @@ class Mesh(Scheduled):
         for link in self._early_links:
             self._handshake.link_changed(link, now)
 
-    def _continue_joining(self, joining: JoinHandshake, schedule: Schedule) -> list[Message]:
-        out = joining.poll(schedule)
-        if joining.problem is not None:
-            return self._stop(joining.explain(joining.problem, self._context.wall()))
-        return out if joining.result is None else self._joined(joining.result, schedule.now)
+    def _continue_joining(self, handshake: JoinHandshake, schedule: Schedule) -> list[Message]:
+        out = handshake.poll(schedule)
+        if handshake.problem is not None:
+            return self._stop(handshake.explain(handshake.problem, self._context.wall()))
+        return out if handshake.result is None else self._joined(handshake.result, schedule.now)
 
     def _joined(self, result: JoinResult, now: float) -> list[Message]:
         self._handshake = None

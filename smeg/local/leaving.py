@@ -85,7 +85,7 @@ class LeaveCommands:
 
 
 def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:
-    """The warnings for removing the member that `text` names. Without `text`, for this node."""
+    """The warnings for removing the member that `text` names, or for this node's leave if `text` is None."""
     all_members, mesh = directory.all_members(), directory.mesh_name
     try:
         target = find_member(directory, text) if text is not None else all_members.get(directory.own)

@@ -168,7 +168,6 @@ class ConflictBackoff:
         """Nothing may be published before this time."""
 
     def begin(self, now: float) -> None:
-        """Start the grace period."""
         self._startup_ends_at = now + STARTUP_GRACE
 
     def is_past_startup(self, now: float) -> bool:

@@ -68,8 +68,6 @@ _POINTER_TYPES = {RdataType.CNAME: CNAME, RdataType.NS: NS, RdataType.PTR: PTR}
 
 
 class Responder:
-    """Answers queries from one zone."""
-
     def __init__(self, zone: Zone) -> None:
         self._zone = zone
         self._version = zone.version

@@ -204,6 +204,5 @@ def _parse_mesh_address(word: bytes) -> Address | None:
 
 
 def _host_names(lines: Iterable[bytes]) -> Iterator[str]:
-    """All names in these lines."""
     for line in lines:
         yield from (name.decode("latin-1").lower() for name in line.partition(b"#")[0].split()[1:])

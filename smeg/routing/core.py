@@ -69,7 +69,6 @@ class RoutingTable(Scheduled):
         self._table = PathVector(own, self._originated, policy.weight)
         self._table.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
-        """The meshes whose input has changed."""
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
         """Reports for meshes that are not known yet, because a restarted actor gets its inputs in any order."""
         self._mesh_prefixes: frozenset[IPv6Network] = frozenset()
@@ -172,9 +171,8 @@ class RoutingTable(Scheduled):
                 # Exit chains have their own loop detection, and a hold-down would drop the users' packets.
                 continue
             with suppress(RemoteError):
-                self._table.restore_distance(
-                    prefix, read_advertisement(prefix, annex).length - 1, now + WITHDRAWN_WITHIN
-                )
+                distance = read_advertisement(prefix, annex).length - 1
+                self._table.restore_distance(prefix, distance, now + WITHDRAWN_WITHIN)
 
     def _update_originated(self) -> None:
         self._originated = self._health.reachable_prefixes(self._policy)
@@ -259,9 +257,6 @@ class RoutingTable(Scheduled):
         """The permissions of a member of one of this node's own meshes."""
         routed = self._meshes.get(mesh)
         return routed.grant(node) if routed is not None else None
-
-    def _bridge_problem(self, unbridged: str, bridged: str) -> Problem:
-        return bridged_elsewhere(self._meshes[unbridged].name, self._meshes[bridged].name)
 
     def _update_own_tables(self) -> None:
         """If this node has several addresses, keep a table for each of them."""
@@ -357,11 +352,8 @@ class RoutingTable(Scheduled):
             )
             make_problem = offer_limited if is_allowed_elsewhere else advertise_refused
             found.append(make_problem(unmapped(prefix), routed.name, name))
-        found += [
-            self._bridge_problem(unbridged, other)
-            for unbridged, other in sorted(self._bridged_by_others)
-            if unbridged == mesh
-        ]
+        others = sorted(other for unbridged, other in self._bridged_by_others if unbridged == mesh)
+        found += [bridged_elsewhere(routed.name, self._meshes[other].name) for other in others]
         if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(duplicate_mesh_name(routed.name, mesh))
         if routed.received.looping and self._lacks_upstream_exit():

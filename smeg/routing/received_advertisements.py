@@ -111,9 +111,8 @@ class ReceivedAdvertisements:
             before = self._valid.get(node, {})
             if advertisements is before:
                 continue
-            if advertisements.keys() != before.keys() or any(
-                advertisements[prefix] is not before[prefix] for prefix in advertisements
-            ):
+            is_same = all(advertisements[prefix] is before.get(prefix) for prefix in advertisements)
+            if not is_same or len(advertisements) != len(before):
                 changed[node] = advertisements
             if advertisements:
                 self._valid[node] = advertisements

@@ -38,7 +38,7 @@ Routes = dict[IPv6Network, tuple[Route, ...]]
 
 
 class RoutedMesh:
-    """`own` is this node."""
+    """`own` is the key of this node."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self.id = mesh
@@ -86,8 +86,6 @@ class RoutedMesh:
         """Prefixes whose routes for forwarded packets the interface has not got yet."""
         self._next_routes_at = 0.0
         """When the interface may get the next change."""
-
-    # Received advertisements.
 
     @property
     def is_member(self) -> bool:
@@ -154,8 +152,6 @@ class RoutedMesh:
             for node, advertisements in (*self.received.valid().items(), (self._own, dict(self.advertisements))):
                 self.own_table.receive(self.id, node, advertisements)
         self.own_table.join(self.id, self.position, bridged=False)
-
-    # Routes and own advertisements.
 
     def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
         if _set_routes(self._routes, prefix, chosen):

@@ -231,9 +231,8 @@ def _source_resolver(
     def addresses(bitmap: int, with_peers: bool) -> Sources:
         """The source addresses of these entities. If all hosts are among them, the mesh's networks replace theirs.
         `with_peers`: a masqueraded device also has the IPv4 address of its peer, as `senders.py` explains."""
-        peers = (
-            node for i in indexes(bitmap & foreign_masqueraded if with_peers else 0) for node in access.entities[i].via
-        )
+        masqueraded = bitmap & foreign_masqueraded if with_peers else 0
+        peers = (node for i in indexes(masqueraded) for node in access.entities[i].via)
         networks: Sources = frozenset(address for node in peers for address in ipv4_by_member.get(node, ()))
         if bitmap & hosts == hosts:
             networks = host_networks

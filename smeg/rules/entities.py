@@ -135,13 +135,8 @@ class KnownEntities:
             )
         self.of_members = self.of_members.change(entities)
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
-        self.others = (
-            *_devices(facts),
-            *_networks(facts, advertisers),
-            replace(
-                INTERNET_ENTITY, via=frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
-            ),
-        )
+        exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
+        self.others = (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
 
 
 def _devices(facts: MeshFacts) -> Iterable[Entity]:

@@ -53,7 +53,6 @@ def misleading_characters(text: str) -> Iterator[tuple[int, str]]:
     """The line number and an error for each line that a user would read differently than the parser."""
     for number, line in enumerate(re.split(r"\r\n|[\r\n]", text), 1):
         if found := _MISLEADING_CHARACTER.search(line):
-            effect = (
-                "begins a line that editors do not show" if LINE_BREAK.match(found[0]) else "reorders the text after it"
-            )
+            is_break = LINE_BREAK.match(found[0])
+            effect = "begins a line that editors do not show" if is_break else "reorders the text after it"
             yield number, f"file: holds {character_name(found[0])}, which {effect}; expected the line without it"

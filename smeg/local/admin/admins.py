@@ -67,9 +67,6 @@ def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
     return list({admin.key: admin for admin in directory.admins}.values())
 
 
-# Adding.
-
-
 @handles(ADMIN_ADD)
 def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedAdmin]:
     context.authority.require_root()
@@ -104,9 +101,6 @@ def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: 
     assert isinstance(certificate, AdminCertificate)
     change = seal_admin_change(context.mesh, certificate, signer.document, root, at, appoints=True)
     return signer.document.raw, change.raw
-
-
-# Removing.
 
 
 @handles(ADMIN_REMOVE)
@@ -166,9 +160,6 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
         raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
     changes = seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained)
     return (signer.document.raw, *(change.raw for change in changes)), len(in_use) - len(retained)
-
-
-# The root key.
 
 
 @handles(ROOT_USE)

@@ -129,7 +129,7 @@ class DnsRecordCommands:
 
     def _check_is_unused(self, key: str) -> None:
         members = self._directory.all_members()
-        # After `rename`, the record with the new name may not be signed yet.
+        # After `rename`, the node record with the new name may not be signed yet.
         if key == self._context.publisher.writer.wanted.name:
             raise LocalError("name-taken", f"{key} already resolves to the member {key}", "choose another name")
         for node, member in members.items():
@@ -142,8 +142,7 @@ class DnsRecordCommands:
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
     def _sign_entry(self, key: str, record: DnsRecord | None) -> Change[ChangedName]:
-        """Sign the record, or a tombstone if `record` is None. An unchanged one is signed only to resolve a
-        conflict."""
+        """Sign the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict."""
         signer, merged = self._context.setting_signer, self._directory.facts.settings.merged_names
         before = merged.writes.get(key)
         response = ChangedName(

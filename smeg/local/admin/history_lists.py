@@ -34,11 +34,8 @@ class HistoryLists(Behaviour):
         return [m.HistoryAsked(self._context.mesh)] if self._context.authority.is_admin() else []
 
     def update(self, message: Message, now: float) -> None:
-        if (
-            isinstance(message, m.HistoryKnown)
-            and self._context.lifecycle.active
-            and self._context.authority.is_admin()
-        ):
+        context = self._context
+        if isinstance(message, m.HistoryKnown) and context.lifecycle.active and context.authority.is_admin():
             self._sign_changed_lists(message.entries)
 
     def _sign_changed_lists(self, entries: Iterable[bytes]) -> None:

@@ -125,7 +125,7 @@ class MeshRules(Behaviour):
         confirms: SettingChange | None = None,
         trial_begins: int | None = None,
     ) -> Change[AppliedRules]:
-        """Unchanged rules are signed again only to resolve a conflict, or to replace rules that this node has lost."""
+        """Sign the rules. Unchanged ones are signed only to resolve a conflict, or if this node has lost them."""
         current = state.setting
         is_undisputed = not state.lost and not self._directory.facts.settings.are_rules_lost
         if rules.equals_but_for_version(rules_of(current)) and is_undisputed:

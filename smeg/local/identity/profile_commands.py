@@ -53,8 +53,6 @@ class OwnProfile(Behaviour):
         self._apply_at: float | None = 0.0
         self._problem: Problem | None = None
 
-    # The configuration.
-
     def resume(self, record: Record | None) -> None:
         """Keep the alias from before this start without checking it again."""
         self._checked_alias = record.profile.alias if record is not None else ""
@@ -78,11 +76,8 @@ class OwnProfile(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         context = self._context
-        if (
-            context.committer.is_writing_files
-            or context.directory.is_catching_up
-            or not schedule.is_due(self._apply_at)
-        ):
+        must_wait = context.committer.is_writing_files or context.directory.is_catching_up
+        if must_wait or not schedule.is_due(self._apply_at):
             return []
         self._problem = self._apply_configuration()
         self._apply_at = None if self._problem is None else schedule.now + RETRY_AFTER_SECONDS
@@ -116,8 +111,6 @@ class OwnProfile(Behaviour):
 
     def problems(self) -> list[Problem]:
         return [] if self._problem is None else [self._problem]
-
-    # The commands.
 
     @method_handles(PUT_ALIAS)
     def put_alias(self, arguments: AliasRequest) -> Change[ChangedAlias]:
@@ -211,9 +204,6 @@ def _without_service(profile: NodeProfile, name: str, protocol: str | None) -> N
     remaining = tuple(service for service in profile.services if service.name_and_protocol not in removed)
     if remaining == profile.services:
         announced = ", ".join("/".join(service.name_and_protocol) for service in profile.services) or "none"
-        raise LocalError(
-            "unknown-service",
-            f"this node does not announce a service {name[:40]!r}",
-            f"this node announces {announced}",
-        )
+        message = f"this node does not announce a service {name[:40]!r}"
+        raise LocalError("unknown-service", message, f"this node announces {announced}")
     return replace(profile, services=remaining)
