@@ -44,7 +44,7 @@ from smeg.schedule import Schedule, Scheduled
 STARTUP_GRACE = 3.0
 """Seconds after the start of a mesh in which nothing is advertised there while other meshes are still starting.
 Otherwise a restarted daemon would withdraw its advertisements and then make them again."""
-WITHDRAWN_WITHIN = max(STARTUP_GRACE, RESTART_DELAY) + 0.2
+WITHDRAWAL_SECONDS = max(STARTUP_GRACE, RESTART_DELAY) + 0.2
 """Seconds after the start within which old advertisements are withdrawn."""
 MAX_PROBLEMS = 8
 """The maximum number of problems that are reported for one mesh."""
@@ -172,7 +172,7 @@ class RoutingTable(Scheduled):
                 continue
             with suppress(RemoteError):
                 distance = read_advertisement(prefix, annex).length - 1
-                self._table.restore_distance(prefix, distance, now + WITHDRAWN_WITHIN)
+                self._table.restore_distance(prefix, distance, now + WITHDRAWAL_SECONDS)
 
     def _update_originated(self) -> None:
         self._originated = self._health.reachable_prefixes(self._policy)

@@ -12,7 +12,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
-from smeg.routing.core import WITHDRAWN_WITHIN
+from smeg.routing.core import WITHDRAWAL_SECONDS
 from smeg.routing.path_vector import HOLD_DOWN
 from smeg.routing.received_advertisements import RECOVERY_DELAY, RESTART_DELAY
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
@@ -197,7 +197,7 @@ def test_a_bridge_that_starts_takes_no_longer_route_than_it_advertises_before_th
     world.annexes[a][bridge.key] = advertised
     world.settle()
     assert beyond not in bridge.vias(world["b"])
-    world.wait(WITHDRAWN_WITHIN + HOLD_DOWN)
+    world.wait(WITHDRAWAL_SECONDS + HOLD_DOWN)
     assert bridge.vias(world["b"])[beyond] == world.daemons["bd"].key
 
 

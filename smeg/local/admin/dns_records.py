@@ -75,7 +75,7 @@ class DnsRecordCommands:
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
             raise LocalError("bad-argument", message, "give a domain such as office.lan")
-        record = self._finder(arguments).forwarded_domain(key, arguments["target"], arguments.get("second"))
+        record = self._finder(arguments).split_dns_record(key, arguments["target"], arguments.get("second"))
         context, members = self._context, self._directory.all_members()
         servers = {each: each.text(lambda node: members[node].record.name) for each in record.servers}
         refused = {each: members_denied_access(context, each) for each in servers}

@@ -42,7 +42,7 @@ class TargetFinder:
             raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")
         return DnsRecord(key, target)
 
-    def forwarded_domain(self, key: str, first_text: str, second_text: str | None) -> DnsRecord:
+    def split_dns_record(self, key: str, first_text: str, second_text: str | None) -> DnsRecord:
         first, second = self._server(first_text), self._server(second_text) if second_text else None
         if first == second:
             raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
