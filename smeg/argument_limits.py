@@ -4,7 +4,7 @@ _DAY_SECONDS = 24 * 3600
 
 MAX_USES = 100_000
 """The most nodes that can join with one token."""
-LIFETIME = 10 * 365 * _DAY_SECONDS
+ADMIN_CERTIFICATE_LIFETIME = 10 * 365 * _DAY_SECONDS
 """Seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
 MAX_OVERLAP = 30 * _DAY_SECONDS
 """Seconds for which the old WireGuard key may stay valid after a key rotation."""

@@ -39,7 +39,7 @@ def skew_text(ahead: int) -> str:
     return f"{round(abs(ahead) / size)} {unit} {'ahead' if ahead > 0 else 'behind'}"
 
 
-def how_to_set(ahead: int) -> str:
+def clock_correction_hint(ahead: int) -> str:
     """The command that corrects a clock that is `ahead` seconds ahead, and how to keep it right."""
     return CLOCK_DIFFERS.hint(correction=f"{-ahead:+d}")
 

@@ -1,7 +1,7 @@
 """Serves the control socket, at which every command of `smeg-cli` and of the REST API arrives.
 
-Read-only commands are answered from the `Dashboard`, a cache of the other actors' latest states, so `status` works even
-while an actor is stuck. `exit-check` goes to `exit_check.py`. Every other command goes to the Node actor as a
+Read-only commands are answered from the `StatusCache`, a cache of the other actors' latest states, so `status` works
+even while an actor is stuck. `exit-check` goes to `exit_check.py`. Every other command goes to the Node actor as a
 `Request`, and the `Reply` with the same request id goes back to the client.
 
 This actor also logs events and the changes that commands make. It feeds systemd's watchdog, unless an actor is stuck.
@@ -21,12 +21,12 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from actors.runtimes.wiring import short_name
 from smeg import messages as m
-from smeg.answers.dashboard import Dashboard
 from smeg.answers.events.change_log import change_fields
 from smeg.answers.events.journal import Event
 from smeg.answers.metrics.families import QueueStats
 from smeg.answers.queries import PRECHECKS, QUERIES, Query, lacks_members, must_wait_for_snapshots
 from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH
+from smeg.answers.status_cache import StatusCache
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
 from smeg.commands.exits import EXIT_CHECK
@@ -72,11 +72,11 @@ class ControlActor(Actor):
         self._path = config.control_socket
         self._group = config.control_group
         node, run = node_key(keys.identity), runtime.entropy(8).hex()
-        self._dashboard = Dashboard(
+        self._cache = StatusCache(
             node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run, config.dns_zone
         )
-        self._dashboard.rights = privileges
-        self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
+        self._cache.privileges = privileges
+        self._exit_checker = exit_check.ExitChecker(self._cache, config.has_interfaces)
         self._has_interfaces = config.has_interfaces
         self._watchdog = Watchdog()
         self._stuck_actors = StuckActors()
@@ -106,7 +106,7 @@ class ControlActor(Actor):
                 # `act` runs only when the inbox is empty, which may take long on an overloaded node.
                 self._check_actors(Schedule(now))
             case _:
-                for event in self._dashboard.update(message, self.runtime.wall(), now):
+                for event in self._cache.update(message, self.runtime.wall(), now):
                     self._log_event(event)
                 if isinstance(message, m.LivenessChanged):
                     leader = node_id(message.leader)[:SHORT_ID_LENGTH] if message.leader else "none"
@@ -162,11 +162,11 @@ class ControlActor(Actor):
         """Validate the arguments, then defer, answer or forward the request. Raises `LocalError`."""
         command, now = find(pending.command.name, pending.command.arguments), schedule.now
         arguments = validate_arguments(command, pending.command.arguments)
-        query, mesh = Query(self._dashboard, now, self.runtime.wall()), arguments.get("mesh", "")
-        may_wait = len(self._deferred) < MAX_WAITING and must_wait_for_snapshots(self._dashboard, command, mesh)
+        query, mesh = Query(self._cache, now, self.runtime.wall()), arguments.get("mesh", "")
+        may_wait = len(self._deferred) < MAX_WAITING and must_wait_for_snapshots(self._cache, command, mesh)
         if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
             self._deferred.append(pending)
-        elif lacks_members(self._dashboard, command, mesh):
+        elif lacks_members(self._cache, command, mesh):
             raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
         elif command is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
@@ -195,12 +195,12 @@ class ControlActor(Actor):
     def _metrics(self, now: float) -> str:
         addresses = self._registry.slots if self._registry is not None else {}
         queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
-        return self._dashboard.metrics(now, queues, own_resource_usage())
+        return self._cache.metrics(now, queues, own_resource_usage())
 
     def _with_admin_hint(self, problem: Problem, command: Command) -> Problem:
         with suppress(LocalError):
             if mesh := command.arguments.get("mesh"):
-                return self._dashboard.find(str(mesh)).with_admin_hint(problem)
+                return self._cache.find(str(mesh)).with_admin_hint(problem)
         return problem
 
     def _reply(self, client: bytes, answer: Mapping[str, object] | Problem) -> None:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from threading import BoundedSemaphore, Thread
 
-from smeg.answers.dashboard import Dashboard
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.status_cache import StatusCache
 from smeg.commands.exits import ExitTest
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
@@ -33,8 +33,8 @@ _NOT_TESTED = Problem(
 
 
 class ExitChecker:
-    def __init__(self, dashboard: Dashboard, has_interfaces: bool) -> None:
-        self._dashboard = dashboard
+    def __init__(self, cache: StatusCache, has_interfaces: bool) -> None:
+        self._cache = cache
         self._has_interfaces = has_interfaces
         self._probe_slots = BoundedSemaphore(MAX_PROBES)
 
@@ -43,7 +43,7 @@ class ExitChecker:
         if not self._has_interfaces:
             done({"works": None, "problem": None, "notes": []})
             return
-        in_use = [(view, key) for view in self._dashboard.meshes.values() for key in self._exits_in_use(view)]
+        in_use = [(view, key) for view in self._cache.meshes.values() for key in self._exits_in_use(view)]
         denials = [self._access_problem(view, wall) for view, _ in in_use]
         with_ipv4 = [key for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
         if not in_use:
@@ -63,16 +63,16 @@ class ExitChecker:
 
     def _exits_in_use(self, view: MeshView) -> set[NodeKey]:
         """The next hops of the default routes, without stale ones from before the last `exit use`."""
-        settings = self._dashboard.policy.of(view.id, view.name)
+        settings = self._cache.policy.of(view.id, view.name)
         chosen = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
         return {key for key in chosen if settings.accepts_exit(node_id(key), view.record_name(key))}
 
     def _access_problem(self, view: MeshView, wall: int) -> Problem | None:
         """The problem if the access rules of a mesh deny this node the internet, or DNS through the exit node."""
-        if self._dashboard.node not in view.table:
+        if self._cache.node not in view.table:
             return None
-        rules, own = self._dashboard.rules(view.id, wall), node_id(self._dashboard.node)
-        name = view.display_name(self._dashboard.node)
+        rules, own = self._cache.rules(view.id, wall), node_id(self._cache.node)
+        name = view.display_name(self._cache.node)
         if not rules.why(own, INTERNET, "")["allowed"]:
             message, ports = f"the access rules of {view.name} deny this node internet access", ""
         elif not rules.why(own, INTERNET, "53/udp")["allowed"]:

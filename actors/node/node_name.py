@@ -23,8 +23,8 @@ _OVERRIDE_FILE = "renamed"
 @precheck(RENAME)
 def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
     """Runs in the Control actor, which knows all members, before the command is forwarded."""
-    name, own_key = _validated_label(arguments["name"]), query.dashboard.node
-    for view in query.dashboard.meshes.values():
+    name, own_key = _validated_label(arguments["name"]), query.cache.node
+    for view in query.cache.meshes.values():
         if own_key in view.table and view.table[own_key].record.name == name:
             continue
         view.facts.settings.dns_records.check_is_free(name, view.name)

@@ -21,7 +21,7 @@ from scenarios.simulated.fakes import Console, LiteralUnderlay, MemoryDisk, Simu
 from scenarios.simulated.gossip import Continued, SimulatedGossip
 from scenarios.simulated.network import Network, Station
 from smeg import messages as m
-from smeg.answers.dashboard import Dashboard
+from smeg.answers.status_cache import StatusCache
 from smeg.config.configuration import Config
 from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.core import Message
@@ -65,7 +65,7 @@ class Host:
         self.replies: dict[int, m.Reply] = {}
         self.console: Address | None = None
         """The address of the fake control actor, which takes requests. None until the daemon has started."""
-        self.dashboard: Dashboard
+        self.dashboard: StatusCache
         self.ended: list[Problem | None] = []
         """Gets an entry when the daemon exits: its problem, or None after a clean exit."""
         self._last_request_id = 0
@@ -118,7 +118,9 @@ class Host:
         console = Console(self._runtime, self)
         self.console = console.address
         own, config = node_key(keys.identity), self._config
-        self.dashboard = Dashboard(own, self.configured_name, self._runtime.now(), config.routes, config.keep_alive_wg)
+        self.dashboard = StatusCache(
+            own, self.configured_name, self._runtime.now(), config.routes, config.keep_alive_wg
+        )
         return console
 
     def on_message(self, message: Message) -> None:

@@ -2,7 +2,7 @@
 
 Each subpackage serves one kind of question, and `queries.py` maps the commands to them. If a tunnel stops responding:
 
-1. The actors publish their state. `dashboard.py` caches the newest snapshots, in a `MeshView` for each mesh.
+1. The actors publish their state. `status_cache.py` caches the newest snapshots, in a `MeshView` for each mesh.
 2. `paths/path_reports.py` derives that the member is unreachable, since when, and why. `members` and `why` show that.
 3. After ten seconds `status/problems.py` counts it as a problem, and `status` is unhealthy.
 

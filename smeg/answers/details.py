@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from smeg.answers.dashboard import Dashboard
 from smeg.answers.members.rows import device_rows, member_rows
 from smeg.answers.shared.lookup import Host
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.status_cache import StatusCache
 from smeg.commands.details import Details
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 
 
-def describe_host_or_record(dashboard: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
+def describe_host_or_record(cache: StatusCache, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
     """Describe the member, device or DNS record that `text` names, or this node if it is None. A DNS record goes into
     the JSON field `given_name`. `now` is monotonic seconds, `wall` is Unix time. Raises `LocalError`."""
-    lookup = dashboard.lookup(wall, mesh or "")
+    lookup = cache.lookup(wall, mesh or "")
     if text is None and len(lookup.views) > 1:
         names = ", ".join(sorted(view.name for view in lookup.views.values()))
         raise LocalError("ambiguous-mesh", f"this node is in several meshes: {names}", "choose one with --mesh")
-    text = node_id(dashboard.node) if text is None else text
+    text = node_id(cache.node) if text is None else text
     match = lookup.find_record(text)
     if match is None:
-        return _host_details(dashboard, lookup.host(text), now, wall)
+        return _host_details(cache, lookup.host(text), now, wall)
     result = _empty_details(match.view)
     try:
         target = lookup.target(match)
@@ -34,20 +34,20 @@ def describe_host_or_record(dashboard: Dashboard, text: str | None, mesh: str | 
         if isinstance(target, IPv4Address):
             result["ipv4"] = str(target)
         else:
-            result = _host_details(dashboard, Host(match.view, match.view.table[target].address), now, wall)
-    return {**result, "given_name": dashboard.names(match.view).row(match.record)}
+            result = _host_details(cache, Host(match.view, match.view.table[target].address), now, wall)
+    return {**result, "given_name": cache.names(match.view).row(match.record)}
 
 
-def _host_details(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details:
+def _host_details(cache: StatusCache, host: Host, now: float, wall: int) -> Details:
     view, address = host.view, str(host.address)
     result: Details = {**_empty_details(view), "address": address}
-    key, dns_names = view.table.at(host.address), dashboard.dns_names()
+    key, dns_names = view.table.at(host.address), cache.dns_names()
     if key is None:
-        devices = device_rows(view, dashboard.node, wall, dashboard.zone, dns_names)
+        devices = device_rows(view, cache.node, wall, cache.zone, dns_names)
         (device,) = (row for row in devices if row["address"] == address)
         return {**result, "ipv4": device["ipv4"], "device": device}
-    (member,) = member_rows(view, dashboard.node, (view.state_of(key),), now, wall, only=key, names=dns_names)
-    report, records = dashboard.names(view), view.facts.settings.dns_records.by_key.values()
+    (member,) = member_rows(view, cache.node, (view.state_of(key),), now, wall, only=key, names=dns_names)
+    report, records = cache.names(view), view.facts.settings.dns_records.by_key.values()
     names = [report.row(each)["name"] for each in records if each.target == key and not each.is_forwarded]
     return {**result, "ipv4": member.get("ipv4"), "member": member, "names": names}
 

@@ -1,4 +1,4 @@
-"""Registers the handlers of the read-only commands, which the Control actor serves from its cache (`Dashboard`).
+"""Registers the handlers of the read-only commands, which the Control actor serves from its cache (`StatusCache`).
 
 A handler may raise `LocalError`, which becomes the error of the command.
 """
@@ -10,13 +10,13 @@ from typing import Any
 
 from msgspec import Struct
 
-from smeg.answers.dashboard import Dashboard
 from smeg.answers.details import describe_host_or_record
 from smeg.answers.members.device_files import DeviceFiles
 from smeg.answers.members.rows import device_rows
 from smeg.answers.routes.exits import exit_list
 from smeg.answers.routes.shares import share_list
 from smeg.answers.status.convergence import check_convergence
+from smeg.answers.status_cache import StatusCache
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.details import SHOW, Details, ShowRequest
@@ -28,7 +28,7 @@ from smeg.rules.parser import INTERNET
 
 
 class Query(Struct, frozen=True):
-    dashboard: Dashboard
+    cache: StatusCache
     now: float
     """Monotonic seconds."""
     wall: int
@@ -62,84 +62,84 @@ def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]],
 
 @handles(node.STATUS)
 def _status(query: Query, arguments: InAnyMesh) -> node.Status:
-    return query.dashboard.status(arguments.get("mesh"), query.now)
+    return query.cache.status(arguments.get("mesh"), query.now)
 
 
 @handles(node.EVENTS)
 def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
     mesh, run = arguments.get("mesh"), arguments.get("run")
-    return query.dashboard.events(mesh, run, arguments.get("since"), arguments.get("last"))
+    return query.cache.events(mesh, run, arguments.get("since"), arguments.get("last"))
 
 
 @handles(meshes.LIST_MESHES)
 def _list_meshes(query: Query, arguments: NoArguments) -> meshes.MeshList:
-    return query.dashboard.list_meshes()
+    return query.cache.list_meshes()
 
 
 @handles(meshes.CONVERGE)
 def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
-    return check_convergence(query.dashboard.find(arguments["mesh"]), query.dashboard.node)
+    return check_convergence(query.cache.find(arguments["mesh"]), query.cache.node)
 
 
 @handles(members.MEMBERS)
 def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
-    return query.dashboard.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
+    return query.cache.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
 
 
 @handles(SHOW)
 def _show(query: Query, arguments: ShowRequest) -> Details:
-    return describe_host_or_record(query.dashboard, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
+    return describe_host_or_record(query.cache, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
 
 
 @handles(devices.LIST_DEVICES)
 def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
-    dashboard, view = query.dashboard, query.dashboard.find(arguments["mesh"])
-    rows = device_rows(view, dashboard.node, query.wall, dashboard.zone, dashboard.dns_names())
+    cache, view = query.cache, query.cache.find(arguments["mesh"])
+    rows = device_rows(view, cache.node, query.wall, cache.zone, cache.dns_names())
     return {"mesh": view.reference, "devices": rows}
 
 
 @handles(devices.DEVICE_TEMPLATE)
 def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
-    return DeviceFiles(query.dashboard.find(arguments["mesh"]), query.dashboard.node, query.dashboard.zone).template()
+    return DeviceFiles(query.cache.find(arguments["mesh"]), query.cache.node, query.cache.zone).template()
 
 
 @handles(exits.EXITS)
 def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
-    return exit_list(query.dashboard.meshes.values(), query.dashboard.node, query.dashboard.policy)
+    return exit_list(query.cache.meshes.values(), query.cache.node, query.cache.policy)
 
 
 @handles(shares.SHARES)
 def _shares(query: Query, arguments: shares.SharesRequest) -> shares.ShareList:
-    dashboard = query.dashboard
-    return share_list(dashboard.meshes.values(), dashboard.node, dashboard.policy, arguments.get("networks", ()))
+    cache = query.cache
+    return share_list(cache.meshes.values(), cache.node, cache.policy, arguments.get("networks", ()))
 
 
 @handles(names.LIST_NAMES)
 def _list_names(query: Query, arguments: InMesh) -> names.NameList:
-    return query.dashboard.names(query.dashboard.find(arguments["mesh"])).listed()
+    return query.cache.names(query.cache.find(arguments["mesh"])).listed()
 
 
 @handles(routes.ROUTES)
 def _routes(query: Query, arguments: InAnyMesh) -> routes.RouteList:
     mesh = arguments.get("mesh")
-    return query.dashboard.route_reports(query.wall).routes(query.dashboard.find(mesh) if mesh else None)
+    return query.cache.route_reports(query.wall).routes(query.cache.find(mesh) if mesh else None)
 
 
 @handles(routes.PLAN)
 def _plan(query: Query, arguments: routes.PlanRequest) -> routes.InterfacePlan:
-    return query.dashboard.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
+    return query.cache.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
 
 
 @handles(routes.WHY)
 def _why(query: Query, arguments: routes.TraceRequest) -> routes.Trace:
-    return query.dashboard.why(arguments["destination"], query.wall, query.now)
+    return query.cache.why(arguments["destination"], query.wall, query.now)
 
 
 @handles(rules.RULES)
 def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
-    view = query.dashboard.find(arguments["mesh"])
+    view = query.cache.find(arguments["mesh"])
     view.facts.settings.check_rules_known(view.name)
-    return query.dashboard.rules(view.id, query.wall).show()
+    return query.cache.rules(view.id, query.wall).show()
 
 
 @handles(rules.RULES_CHECK)
@@ -149,18 +149,18 @@ def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.Chec
         connection = Incoming.between(client, server, port) if client and server and port else None
     except ValueError as error:
         raise LocalError("bad-argument", str(error), "give `client` and `server` as IP addresses") from None
-    return query.dashboard.rules(arguments["mesh"], query.wall).check(arguments["text"], connection)
+    return query.cache.rules(arguments["mesh"], query.wall).check(arguments["text"], connection)
 
 
 @handles(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     """Whether the access rules allow a connection. The first mesh that knows both ends gives the verdict. A bridge has
     an address in each of its meshes, so a note is added if another mesh decides differently."""
-    dashboard = query.dashboard
-    source = arguments.get("source") or node_id(dashboard.node)
-    views = sorted(dashboard.meshes.values(), key=lambda view: view.name)
-    reports = [dashboard.rules(view.id, query.wall) for view in views]
-    resolve = dashboard.lookup(query.wall).resolve_record
+    cache = query.cache
+    source = arguments.get("source") or node_id(cache.node)
+    views = sorted(cache.meshes.values(), key=lambda view: view.name)
+    reports = [cache.rules(view.id, query.wall) for view in views]
+    resolve = cache.lookup(query.wall).resolve_record
 
     def evaluate(source: str) -> tuple[list[rules.Allowed], list[LocalError]]:
         verdicts, errors = [], []
@@ -179,7 +179,7 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     if not found:
         no_mesh = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
         raise errors[-1] if errors else no_mesh
-    for view in dashboard.meshes.values():
+    for view in cache.meshes.values():
         if any(each["mesh"] == view.name for each in found):
             view.facts.settings.check_rules_known(view.name)
     first, *others = found
@@ -190,13 +190,13 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     return first
 
 
-def must_wait_for_snapshots(dashboard: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
+def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
-    if "interface" in command.requires and any(view.awaits_snapshots for view in dashboard.matching(mesh)):
+    if "interface" in command.requires and any(view.awaits_snapshots for view in cache.matching(mesh)):
         return True
-    return lacks_members(dashboard, command, mesh)
+    return lacks_members(cache, command, mesh)
 
 
-def lacks_members(dashboard: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
+def lacks_members(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command needs members that are still being loaded. Raises `LocalError`."""
-    return "members" in command.requires and any(view.is_loading for view in dashboard.matching(mesh))
+    return "members" in command.requires and any(view.is_loading for view in cache.matching(mesh))

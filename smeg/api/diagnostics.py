@@ -20,7 +20,7 @@ from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.node import METRICS
 from smeg.commands.values import Constraints, NoArguments
-from smeg.config.writing import commented
+from smeg.config.writing import commented_template
 from smeg.edges.serving.known_meshes import known_meshes
 from smeg.steps.configuring import CheckedConfiguration, check_config_text, default_config
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
@@ -66,7 +66,7 @@ async def convergence(
 @operation(router, Http("GET /configuration"))
 def configuration(daemon: Daemon, arguments: NoArguments) -> Configuration:
     """A configuration file of smeg-node with every key explained, all of it commented out."""
-    return {"configuration": commented(default_config())}
+    return {"configuration": commented_template(default_config())}
 
 
 class ConfigurationText(TypedDict):

@@ -6,7 +6,7 @@ admin lists that admin's documents that stay valid. Admins also sign lists of th
 
 from typing import Annotated, NotRequired, TypedDict
 
-from smeg.argument_limits import LIFETIME
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Prefixes, Tags
 from smeg.commands.members import MemberPermissions, RoleName
@@ -60,7 +60,7 @@ ADMIN_ADD = Command(
 class RemoveAdminRequest(InMesh):
     node: NodeRef
     """The name or id of a member, or a prefix of an admin's key."""
-    undo: NotRequired[Annotated[int, Constraints("duration", 0, LIFETIME)] | None]
+    undo: NotRequired[Annotated[int, Constraints("duration", 0, ADMIN_CERTIFICATE_LIFETIME)] | None]
     """Also undo what the admin has signed in this period, counted back from now."""
 
 

@@ -2,7 +2,7 @@
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from smeg.argument_limits import LIFETIME, MAX_USES
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberPermissions, RoleName
 from smeg.commands.values import Changed, Constraints, InMesh
@@ -32,7 +32,7 @@ class AdmissionArguments(InMesh):
 class InviteRequest(AdmissionArguments):
     uses: NotRequired[Annotated[int, Constraints(low=1, high=MAX_USES, example=1)]]
     """How many nodes may join with the token. Default: 1."""
-    expires: NotRequired[Annotated[int, Constraints("duration", 1, LIFETIME, example=3600)]]
+    expires: NotRequired[Annotated[int, Constraints("duration", 1, ADMIN_CERTIFICATE_LIFETIME, example=3600)]]
     """How long the token is valid. Default: a day."""
 
 

@@ -6,7 +6,7 @@ and its `spare` is a backup peer. Field docstrings are the text of the OpenAPI d
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from smeg.argument_limits import LIFETIME, MAX_OVERLAP
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_OVERLAP
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, Constraints, DnsName, InMesh, MeshName, NodeName, NodeRef, ProblemRow
 
@@ -283,7 +283,7 @@ EVICT = Command(
 class ForgetRequest(InMesh):
     node: NotRequired[NodeRef]
     """The name or id of an offline member. Give either `node` or `dead_for`."""
-    dead_for: NotRequired[Annotated[int, Constraints("duration", 0, LIFETIME, example=604800)]]
+    dead_for: NotRequired[Annotated[int, Constraints("duration", 0, ADMIN_CERTIFICATE_LIFETIME, example=604800)]]
     """Forget all members that have been offline for at least this time."""
     dry_run: NotRequired[bool]
     """List the members that would be forgotten, and change nothing."""

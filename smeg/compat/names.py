@@ -16,7 +16,7 @@ from smeg.errors import LocalError
 from smeg.replacing import replace
 
 if TYPE_CHECKING:
-    from smeg.answers.dashboard import Dashboard
+    from smeg.answers.status_cache import StatusCache
     from smeg.model.host_setup.forwarding import ForwardingScope
     from smeg.model.routes.exit_choice import ExitOverride
 
@@ -51,17 +51,17 @@ def turn_on_forwarding(self: object, setting: ForwardingScope) -> None:
     """For the in-memory interface: does nothing."""
 
 
-def knows(self: Dashboard, mesh: str) -> bool:
+def knows(self: StatusCache, mesh: str) -> bool:
     """Whether this is the id of one of the node's meshes."""
     return mesh in self.meshes
 
 
-def converge(self: Dashboard, text: str) -> Mapping[str, object]:
+def converge(self: StatusCache, text: str) -> Mapping[str, object]:
     """The response to the command `converge`. Raises `LocalError`."""
     return check_convergence(self.find(text), self.node)
 
 
-def routes(self: Dashboard, text: str | None, wall: int) -> Mapping[str, object]:
+def routes(self: StatusCache, text: str | None, wall: int) -> Mapping[str, object]:
     """The response to the command `routes`, for one mesh or for all. Raises `LocalError`."""
     return self.route_reports(wall).routes(self.find(text) if text else None)
 

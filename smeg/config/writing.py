@@ -54,7 +54,7 @@ def value_text(value: Any) -> str:
             return text if plain else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
-def commented(config: Config) -> str:
+def commented_template(config: Config) -> str:
     """A file that documents every key, each with its value from `config` and commented out."""
     parts = [
         "# The configuration of smeg-node. Every line shows a default. To change one, remove the # before it\n"

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 from ipaddress import IPv4Network
 
 from smeg import messages as m
-from smeg.argument_limits import LIFETIME
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.clock_check import check_clock
 from smeg.commands.invitations import TOKEN_HOURS, InviteRequest
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
@@ -65,7 +65,7 @@ def create_mesh(
         raise LocalError("bad-name", message, f"a name is {LABEL_RULE}")
     check_clock(wall)
     root, admin = _new_root(entropy, routed), new_secret(entropy)
-    grant = Grant(Role.PEER, EVERYWHERE, True, wall + LIFETIME)
+    grant = Grant(Role.PEER, EVERYWHERE, True, wall + ADMIN_CERTIFICATE_LIFETIME)
     admin_certificate = new_admin(root, node_key(admin), wall, grant)
     mesh, node = mesh_id(node_key(root)), node_key(identity)
     proof = prove_keys(mesh, node, wireguard, curve)
@@ -183,7 +183,7 @@ class Authority:
         if len(prefixes) > MAX_PREFIXES:
             raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
         # The certificate of the root key never expires, so the lifetime needs its own cap.
-        expires = min(admin.grant.expires, self._wall() + LIFETIME)
+        expires = min(admin.grant.expires, self._wall() + ADMIN_CERTIFICATE_LIFETIME)
         if expires <= self._wall():
             hint = "run `smeg-cli admin add` again on the node with the root key"
             raise LocalError("admin-expired", "the admin certificate of this node has expired", hint)

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypedDict
 
-from smeg.answers.doctor.checks import Finding, State, findings
+from smeg.answers.doctor.checks import Finding, State, check_host
 from smeg.answers.doctor.findings import DaemonFacts, Facts, MeshPortTest
 from smeg.answers.doctor.lan_only_meshes import lan_only_warning
 from smeg.answers.doctor.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
@@ -47,11 +47,11 @@ class Checkup(TypedDict):
     checks: list[CheckRow]
 
 
-def commands_to_open_ports(ask: Ask, code_port: int = 0) -> list[str]:
+def commands_to_open_ports(ask: Ask, invitation_port: int = 0) -> list[str]:
     """The commands that open the active firewall for other members, judged by its rules alone, because there may be no
-    member yet to probe it. `code_port` is the TCP port that serves an invitation code, or 0."""
+    member yet to probe it. `invitation_port` is the TCP port that serves an invitation code, or 0."""
     config, _ = _config_or_defaults(None)
-    return commands_to_open(_with_firewalls(_gather_facts(ask, config, code_port), config), config)
+    return commands_to_open(_with_firewalls(_gather_facts(ask, config, invitation_port), config), config)
 
 
 def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
@@ -77,19 +77,21 @@ def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
     results = [Finding("config", State.WRONG, message, hint) for message, hint in errors]
     facts = _gather_facts(ask, config)
     facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
-    results += findings(_with_firewalls(facts, config), config)
+    results += check_host(_with_firewalls(facts, config), config)
     healthy = not any(finding.state is State.WRONG for finding in results)
     checks = [CheckRow(check=f.topic, state=f.state.value, message=f.message, hint=f.hint) for f in results]
     return {"healthy": healthy, "checks": checks}
 
 
-def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
+def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:
     daemon, error, endpoint_hosts = _daemon_facts(ask, config)
     return replace(
         host_facts(config, daemon, error, endpoint_hosts),
         program=find_program(choose_program(config.wireguard_program)),
-        slow_program=slow_version(config.wireguard_program, daemon.wireguard_versions if daemon is not None else ()),
-        code_port=code_port,
+        slow_wireguard_go=slow_version(
+            config.wireguard_program, daemon.wireguard_versions if daemon is not None else ()
+        ),
+        invitation_port=invitation_port,
     )
 
 
@@ -166,7 +168,7 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         member_ports=tuple(sorted(int(port) for port in ports if port.isdecimal())),
         zone=zones[0] if dns_addresses and zones else "",
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
-        rights=status.get("rights"),
+        privileges=status.get("rights"),
         wireguard_versions=tuple(str(found) for mesh in meshes if (found := mesh.get("wireguard_version"))),
         lan_only_warnings=tuple(filter(None, lan_only)),
         non_admin_interfaces=frozenset(str(mesh.get("interface")) for mesh in non_admin),

@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from typing import TypedDict
 
-from smeg.answers.graph.formats import dot, mermaid
+from smeg.answers.graph.formats import to_dot, to_mermaid
 from smeg.answers.graph.topology import Graph, graph_of
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
@@ -70,7 +70,7 @@ def graph_fields(graph: Graph) -> GraphFields:
 
 def render(graph: Graph, output_format: str) -> bytes:
     """The graph in one of `TEXT_FORMATS` or `IMAGE_FORMATS`. Raises `LocalError`."""
-    text = mermaid(graph) if output_format == "mermaid" else dot(graph)
+    text = to_mermaid(graph) if output_format == "mermaid" else to_dot(graph)
     return text.encode() if output_format in TEXT_FORMATS else draw(text, output_format, len(graph.nodes))
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from smeg import messages as m
-from smeg.answers.dashboard import Dashboard
+from smeg.answers.status_cache import StatusCache
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
@@ -36,7 +36,7 @@ class FedDashboard:
         self.members = store.members
         self.now = 0.0
         """The monotonic time at which messages arrive."""
-        self.dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
+        self.dashboard = StatusCache(OWN.key, "own", 0.0, RoutePolicy(), 25)
         self.feed(m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, self.members))
         self.change()
 

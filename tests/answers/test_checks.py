@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import __version__
-from smeg.answers.doctor.checks import CHECKS, WIREGUARD_OVERHEAD, DaemonFacts, Facts, Finding, State, findings
+from smeg.answers.doctor.checks import CHECKS, WIREGUARD_OVERHEAD, DaemonFacts, Facts, Finding, State, check_host
 from smeg.answers.doctor.findings import Firewall, MeshPortTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
@@ -53,7 +53,9 @@ WELL = Facts(
     link=("eth0", 1500),
     addresses=("2600::1",),
     lookup_errors={"a.example": ""},
-    daemon=DaemonFacts("1.0", 51800, rights={"user": "smeg-node", "capabilities": [], "helper": True, "why_root": ""}),
+    daemon=DaemonFacts(
+        "1.0", 51800, privileges={"user": "smeg-node", "capabilities": [], "helper": True, "why_root": ""}
+    ),
 )
 
 
@@ -65,7 +67,7 @@ def states_by_topic(found: Facts, text: str = "") -> dict[str, State]:
     """The worst state for each topic."""
     order = list(State)
     worst: dict[str, State] = {}
-    for one in findings(found, config(text)):
+    for one in check_host(found, config(text)):
         worst[one.topic] = max(worst.get(one.topic, State.GOOD), one.state, key=order.index)
     return worst
 
@@ -86,13 +88,13 @@ def test_wireguard_go_without_a_usable_device_gets_the_remedy_for_containers(tun
     contained = replace(
         WELL, kernel_module=None, program="wireguard-go", tun_error=tun, daemon=DaemonFacts("1.0", 51800)
     )
-    (found,) = [each for each in findings(contained, CONFIG) if each.topic == "wireguard"]
+    (found,) = [each for each in check_host(contained, CONFIG) if each.topic == "wireguard"]
     assert found.state is State.WRONG
     assert remedy in found.hint
 
 
 def test_every_check_has_a_result_on_a_healthy_host() -> None:
-    found = findings(WELL, CONFIG)
+    found = check_host(WELL, CONFIG)
     assert {one.state for one in found} == {State.GOOD}
     assert len({one.topic for one in found}) == len(CHECKS)
 
@@ -183,14 +185,14 @@ def test_each_fault_is_found(changes: dict[str, Any], text: str, topic: str, sta
     [(9001, "", "mtu: 8921"), (65536, "", "mtu: 9000"), (9001, "mtu: 8900", ""), (1500, "", "")],
 )
 def test_a_network_that_takes_much_larger_packets_is_pointed_out(link: int, text: str, larger: str) -> None:
-    (finding,) = [one for one in findings(replace(WELL, link=("eth0", link)), config(text)) if one.topic == "mtu"]
+    (finding,) = [one for one in check_host(replace(WELL, link=("eth0", link)), config(text)) if one.topic == "mtu"]
     assert finding.state is State.GOOD
     assert finding.message.partition("; ")[2].partition("` raises")[0].strip("`") == larger
     assert not larger or config(larger).mtu + WIREGUARD_OVERHEAD <= link
 
 
 def firewall(changes: dict[str, Any]) -> list[Finding]:
-    return [one for one in findings(replace(WELL, **changes), CONFIG) if one.topic == "firewall"]
+    return [one for one in check_host(replace(WELL, **changes), CONFIG) if one.topic == "firewall"]
 
 
 def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
@@ -303,7 +305,7 @@ def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: Mes
     st.sampled_from(["", "role: client", "backend: userspace", "advertiseRoutes: true", "gossipPort: 0"]),
 )
 def test_every_warning_and_error_has_a_hint(changes: dict[str, Any], text: str) -> None:
-    for one in findings(replace(WELL, **changes), config(text)):
+    for one in check_host(replace(WELL, **changes), config(text)):
         assert one.message
         assert one.hint or one.state in (State.GOOD, State.UNKNOWN)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from smeg import messages as m
-from smeg.answers.dashboard import Dashboard
+from smeg.answers.status_cache import StatusCache
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.messages import DialResult
@@ -29,7 +29,7 @@ def silent_mesh(*endpoints, **own):
     store.take(
         [*SERVER.certificates, SERVER.record(1, OwnRecord("server", endpoints, (Endpoint(PUBLIC.host, 51821),))).raw]
     )
-    dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
+    dashboard = StatusCache(OWN.key, "own", 0.0, RoutePolicy(), 25)
     dashboard.update(m.MeshAnnounced(HOME.id, "home", "active"))
     dashboard.update(m.MembersChanged(HOME.id, store.members))
     dashboard.update(m.IsolationChanged(HOME.id, True))

@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from smeg.answers.graph.formats import dot, mermaid
+from smeg.answers.graph.formats import to_dot, to_mermaid
 from smeg.answers.graph.topology import EdgeKind, Graph, NodeKind, graph_of
 from smeg.errors import LocalError
 from smeg.steps import graphs
@@ -48,8 +48,8 @@ def test_a_device_is_drawn_beside_its_peer() -> None:
     device = {"name": "tablet", "address": "fd00::9", "peer": "one", "presence": "offline"}
     graph = graph_of(MESHES, MEMBERS, [], [device])
     assert ("device fd00::9", "node one", EdgeKind.RELAYED) in graph.edges
-    assert "tablet\\n(offline)" in dot(graph)
-    assert "tablet<br/>(offline)" in mermaid(graph)
+    assert "tablet\\n(offline)" in to_dot(graph)
+    assert "tablet<br/>(offline)" in to_mermaid(graph)
 
 
 def drawn(routes: list[dict[str, Any]]) -> Graph:
@@ -71,8 +71,8 @@ def test_a_client_is_drawn_at_its_relay_and_dead_members_are_marked() -> None:
     graph = drawn([])
     assert links(graph, EdgeKind.RELAYED) == {("node phone", "node one")}
     assert graph.nodes["node dead"].state == "pruned"
-    assert "(offline)" in dot(graph)
-    assert "(offline)" in mermaid(graph)
+    assert "(offline)" in to_dot(graph)
+    assert "(offline)" in to_mermaid(graph)
 
 
 def test_a_route_is_drawn_from_bridge_to_bridge_to_distant_meshes() -> None:
@@ -97,7 +97,7 @@ def test_exits_and_advertised_prefixes_are_drawn_but_unused_routes_are_not() -> 
 
 def test_services_are_drawn_at_their_member() -> None:
     assert ("node two", "service web tcp/80 node two") in links(drawn([]), EdgeKind.ADVERTISES)
-    assert "web tcp/80" in dot(drawn([]))
+    assert "web tcp/80" in to_dot(drawn([]))
 
 
 def labels(text: str) -> list[str]:
@@ -111,10 +111,10 @@ def labels(text: str) -> list[str]:
 @given(st.lists(st.text(max_size=20), min_size=1, max_size=5))
 def test_no_name_can_add_a_node_or_an_edge_to_dot(names: list[str]) -> None:
     rows = [member(str(number), name=name) for number, name in enumerate(names)]
-    text = dot(graph_of(MESHES[:1], {"aaaa": rows}, []))
+    text = to_dot(graph_of(MESHES[:1], {"aaaa": rows}, []))
     assert len(labels(text)) == len(names) + 1
     assert len(text.split("\n")) == 3 + len(names) + 1 + len(names) + 2
-    shown = mermaid(graph_of(MESHES[:1], {"aaaa": rows}, []))
+    shown = to_mermaid(graph_of(MESHES[:1], {"aaaa": rows}, []))
     assert (
         len(re.findall(r'^  n\d+(\[|\(\(\()"[^"<>;|\n]*((#\d+;|<br/>)[^"<>;|\n]*)*"(\]|\)\)\))$', shown, re.M))
         == len(names) + 1
@@ -132,8 +132,8 @@ ways = st.dictionaries(st.sampled_from(["node", "path", "bridges", "prefix", "me
 def test_no_answer_is_too_strange_to_be_drawn(members: list[Any], routes: list[Any], state: str) -> None:
     graph = graph_of(MESHES, {"aaaa": members}, [{**route, "state": state} for route in routes])
     assert all(edge.start in graph.nodes and edge.end in graph.nodes for edge in graph.edges.values())
-    assert dot(graph).endswith("}\n")
-    assert mermaid(graph)
+    assert to_dot(graph).endswith("}\n")
+    assert to_mermaid(graph)
 
 
 needs_graphviz = pytest.mark.skipif(shutil.which("dot") is None, reason="Graphviz is not installed")
@@ -144,7 +144,7 @@ needs_graphviz = pytest.mark.skipif(shutil.which("dot") is None, reason="Graphvi
 @given(st.lists(st.text(max_size=20), max_size=5))
 def test_graphviz_reads_every_name_as_it_is(names: list[str]) -> None:
     members = [member(str(number), name=name) for number, name in enumerate([*names, EVIL])]
-    text = dot(graph_of(MESHES[:1], {"aaaa": members}, []))
+    text = to_dot(graph_of(MESHES[:1], {"aaaa": members}, []))
     done = subprocess.run(["dot", "-Tplain"], input=text.encode(), capture_output=True, check=True)
     kinds = [line.split(b" ", 1)[0] for line in done.stdout.splitlines()]
     assert (kinds.count(b"node"), kinds.count(b"edge")) == (len(members) + 1, len(members))

@@ -21,9 +21,9 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from scenarios.simulated.simulation import World
 from smeg import messages as m
-from smeg.answers.dashboard import Dashboard
 from smeg.answers.metrics.exposition import Family, Histogram, format_family
 from smeg.answers.metrics.families import DROP_REASONS, FAMILIES, ProcessUsage, QueueStats
+from smeg.answers.status_cache import StatusCache
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST_BYTES, MetricsServer
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
@@ -55,7 +55,7 @@ def values(samples: Samples, name: str, **labels: str) -> list[float]:
     return [value for (found, own), value in samples.items() if found == name and labels.items() <= dict(own).items()]
 
 
-def page_of(dashboard: Dashboard) -> Samples:
+def page_of(dashboard: StatusCache) -> Samples:
     return read(dashboard.metrics(10.0, {"gossip": QueueStats(3, 0)}, ProcessUsage(1000, 1.5)))
 
 

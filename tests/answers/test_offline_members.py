@@ -7,9 +7,9 @@ from ipaddress import IPv4Network
 import pytest
 
 from smeg import messages as m
-from smeg.answers.dashboard import Dashboard
 from smeg.answers.shared.path_history import ABSENT_SECONDS
 from smeg.answers.status.offline_members import RESUME_GRACE_SECONDS
+from smeg.answers.status_cache import StatusCache
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.profile import NodeProfile, Service
 from smeg.documents.records import OwnRecord
@@ -36,7 +36,7 @@ OFFERS = {
 }
 
 
-def household(own, server="198.51.100.1", laptops_are_clients=True, services=(), renamed=()) -> Dashboard:
+def household(own, server="198.51.100.1", laptops_are_clients=True, services=(), renamed=()) -> StatusCache:
     store = NodeStore(HOME.id)
     for number, (name, node) in enumerate(NODES.items(), 10):
         host = server if name == "server" else f"192.168.1.{number}"
@@ -48,7 +48,7 @@ def household(own, server="198.51.100.1", laptops_are_clients=True, services=(),
             profile=NodeProfile(services=services if name == "nas" else ()),
         )
         store.take([*node.certificates, node.record(1, record).raw])
-    board = Dashboard(NODES[own].key, own, 0.0, RoutePolicy(), 25)
+    board = StatusCache(NODES[own].key, own, 0.0, RoutePolicy(), 25)
     for message in (m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, store.members)):
         board.update(message)
     return board

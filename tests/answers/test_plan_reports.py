@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.simulation import World
-from smeg.answers.dashboard import Dashboard
+from smeg.answers.status_cache import StatusCache
 from smeg.errors import LocalError
 
 
@@ -22,7 +22,7 @@ def world() -> World:
     return world
 
 
-def plan(dashboard: Dashboard, *without: str) -> dict[str, list[dict[str, object]]]:
+def plan(dashboard: StatusCache, *without: str) -> dict[str, list[dict[str, object]]]:
     return dashboard.plan("demo", without, 0)
 
 

@@ -22,7 +22,7 @@ from click.testing import CliRunner
 
 import smeg.cli
 from smeg import __version__
-from smeg.answers.dashboard import STATES
+from smeg.answers.status_cache import STATES
 from smeg.cli.daemon.service import service
 from smeg.cli.main import main
 from smeg.cli.sections import first_sentence, subcommands

@@ -21,7 +21,7 @@ from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.keys import KEYS
 from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
 from smeg.config.values import endpoint, listening_endpoint, prefix_to_advertise, read_prefix_rule
-from smeg.config.writing import commented, value_text
+from smeg.config.writing import commented_template, value_text
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import parse_command
 from smeg.replacing import replace
@@ -58,14 +58,14 @@ def uncommented(text: str) -> str:
 
 
 def test_a_file_that_is_made_sets_nothing_until_its_lines_are_uncommented() -> None:
-    text = commented(BASE)
+    text = commented_template(BASE)
     assert parse(text, "file", BASE) == BASE
     other = replace(BASE, name="other", mtu=1300)
-    assert parse(uncommented(commented(other)), "file", BASE) == other
+    assert parse(uncommented(commented_template(other)), "file", BASE) == other
 
 
 def test_it_has_every_key_with_its_meaning_unit_and_default() -> None:
-    text = " ".join(line.removeprefix("# ") for line in commented(BASE).splitlines())
+    text = " ".join(line.removeprefix("# ") for line in commented_template(BASE).splitlines())
     expected = [part for key in KEYS for part in (f"#{key.name}: ", key.meaning)]
     expected += [f"{key.type.expected}, in {key.type.unit}." for key in KEYS if key.type.unit]
     assert [part for part in expected if part not in text] == []
@@ -102,7 +102,7 @@ values: dict[str, st.SearchStrategy[Any]] = {
 @given(st.fixed_dictionaries({}, optional=values))
 def test_every_value_is_written_as_it_is_read(changes: dict[str, Any]) -> None:
     config: Config = replace(BASE, **changes)
-    assert parse(uncommented(commented(config)), "file", BASE) == config
+    assert parse(uncommented(commented_template(config)), "file", BASE) == config
 
 
 def test_init_writes_a_new_file_and_never_over_another(tmp_path: Path) -> None:

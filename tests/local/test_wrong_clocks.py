@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from smeg.clock_check import how_to_set, skew_text
+from smeg.clock_check import clock_correction_hint, skew_text
 from smeg.errors import LocalError
 from tests.local.worlds import DAY, UntracedWorld, codes, started_world
 
@@ -50,6 +50,6 @@ def test_an_expired_token_is_named_as_such_where_nobody_answers() -> None:
 )
 def test_the_command_that_sets_a_clock_is_understood(ahead: int, in_words: str) -> None:
     assert skew_text(ahead) == in_words
-    change = how_to_set(ahead).split("'")[1]
+    change = clock_correction_hint(ahead).split("'")[1]
     shown = [subprocess.check_output(["date", "--utc", "-d", text, "+%s"]) for text in ("now", change)]
     assert abs(int(shown[1]) - int(shown[0]) + ahead) <= 5

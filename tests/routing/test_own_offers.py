@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.answers.dashboard import Dashboard
 from smeg.answers.routes.exits import exit_list
 from smeg.answers.routes.shares import share_list
+from smeg.answers.status_cache import StatusCache
 from smeg.documents.annexes import seal_annex
 from smeg.documents.records import MAX_COUNTER
 from smeg.model.addressing import ipv4
@@ -62,7 +62,7 @@ def restart(world: Meshes, daemon: Daemon, policy: RoutePolicy) -> None:
 
 
 def status(world: Meshes, daemon: Daemon, policy: RoutePolicy, *messages: m.ProblemsChanged) -> dict[str, Any]:
-    board = Dashboard(daemon.key, daemon.label, 0.0, policy, 25)
+    board = StatusCache(daemon.key, daemon.label, 0.0, policy, 25)
     board.meshes = views(world, daemon)
     for message in messages:
         board.update(message)

@@ -30,7 +30,7 @@ INSTALL_NEWEST = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && ins
 Check = Callable[[Facts, Config], Iterable[Finding]]
 
 
-def findings(facts: Facts, config: Config) -> list[Finding]:
+def check_host(facts: Facts, config: Config) -> list[Finding]:
     """The results of all checks, in the order in which problems should be solved."""
     return [finding for check in CHECKS for finding in check(facts, config)]
 
@@ -53,7 +53,7 @@ def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _check_privileges(facts: Facts, config: Config) -> Iterable[Finding]:
-    if facts.daemon is None or (privileges := facts.daemon.rights) is None:
+    if facts.daemon is None or (privileges := facts.daemon.privileges) is None:
         return
     if privileges["why_root"]:
         message = f"smeg-node runs as root, because {privileges['why_root']}"
@@ -106,7 +106,7 @@ def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _slow_wireguard_go(facts: Facts) -> Iterable[Finding]:
-    version, has_faster = facts.slow_program
+    version, has_faster = facts.slow_wireguard_go
     if version:
         steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
         # wireguard-go keeps running during a restart of smeg-node, so that no packet is lost.

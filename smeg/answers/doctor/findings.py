@@ -55,7 +55,7 @@ class DaemonFacts(Struct, frozen=True):
     """A zone for which it answers DNS queries. Empty if there is none."""
     meshes: Mapping[str, str] = field(default_factory=dict)
     """The id of each mesh, by the name of its interface."""
-    rights: DaemonPrivileges | None = None
+    privileges: DaemonPrivileges | None = None
     """The daemon's user and capabilities. None for release 1.3 and older."""
     wireguard_versions: tuple[str, ...] = ()
     """The versions of its running wireguard-go processes."""
@@ -119,7 +119,7 @@ class Facts(Struct, frozen=True):
     """Whether the kernel's clock is synchronised."""
     wall: float = 0.0
     """The current Unix time."""
-    slow_program: tuple[str, bool] = ("", False)
+    slow_wireguard_go: tuple[str, bool] = ("", False)
     """The version of wireguard-go if it is a slow one, and whether a faster one is installed too."""
     installed: float = 0.0
     """When smeg-cli was installed, in Unix time."""
@@ -139,7 +139,7 @@ class Facts(Struct, frozen=True):
     """For each host name in an endpoint, the reason why it cannot be resolved. Empty if it can."""
     resolver_error: str | None = None
     """Why this host's resolver does not query the daemon. Empty if it does, None if the daemon serves no DNS."""
-    code_port: int = 0
+    invitation_port: int = 0
     """The TCP port on which this host serves an invitation code. 0 if there is none."""
     daemon: DaemonFacts | None = None
     daemon_error: Problem | None = None

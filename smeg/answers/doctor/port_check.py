@@ -45,7 +45,7 @@ def own_ports(facts: Facts, config: Config) -> list[Port]:
     tunnels = {name: port for name, port in daemon.tunnels if port} if daemon is not None else {}
     tunnels = tunnels or {"": config.wireguard_port}
     code_ports = [port for name, port in tunnels.items() if daemon is None or name not in daemon.non_admin_interfaces]
-    return peer_ports(_gossip_port(facts, config), tunnels.values(), [*code_ports, facts.code_port])
+    return peer_ports(_gossip_port(facts, config), tunnels.values(), [*code_ports, facts.invitation_port])
 
 
 def ports_found_closed(facts: Facts, config: Config) -> set[Port]:

@@ -51,7 +51,7 @@ _MERMAID_ARROWS: Mapping[EdgeKind, str] = {
 }
 
 
-def dot(graph: Graph) -> str:
+def to_dot(graph: Graph) -> str:
     lines = ["digraph meshes {", '  node [fontname="sans-serif", style=solid];',
              '  edge [fontname="sans-serif", fontsize=10];']  # fmt: skip
     ids = _node_ids(graph)
@@ -66,7 +66,7 @@ def dot(graph: Graph) -> str:
     return "\n".join([*lines, "}", ""])
 
 
-def mermaid(graph: Graph) -> str:
+def to_mermaid(graph: Graph) -> str:
     lines, ids, classes = ["flowchart LR"], _node_ids(graph), dict[str, list[str]]()
     for key, node in graph.nodes.items():
         before, after = _MERMAID_SHAPES[node.kind]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from smeg.argument_limits import LIFETIME
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.cli.parameters import NODE, Duration, mesh_argument
@@ -63,7 +63,7 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
 @admin.command()
 @mesh_argument
 @click.argument("node", type=NODE)
-@click.option("--undo", type=Duration(LIFETIME), metavar="TIME",
+@click.option("--undo", type=Duration(ADMIN_CERTIFICATE_LIFETIME), metavar="TIME",
               help="Also undo what NODE did in the last TIME, such as 2h, and remove the nodes that it "
                    "invited.")  # fmt: skip
 @with_settings

@@ -13,7 +13,7 @@ from smeg.cli.output import show_rows
 from smeg.cli.parameters import FileOrText, output_option
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.config.writing import commented
+from smeg.config.writing import commented_template
 from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.serving.known_meshes import known_meshes
 from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
@@ -34,7 +34,7 @@ def config() -> None:
 @with_settings
 def init(settings: CliSettings, output: Path | None) -> None:
     """Print a configuration file that explains every setting."""
-    text = commented(configuring.default_config())
+    text = commented_template(configuring.default_config())
     if output is None:
         settings.show_text("configuration", text)
         return

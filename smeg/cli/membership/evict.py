@@ -11,7 +11,7 @@ from typing import Literal
 
 import click
 
-from smeg.argument_limits import LIFETIME
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
 from smeg.cli.output import name_and_id, names_of, short_id
@@ -107,7 +107,7 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
 @click.command()
 @click.argument("mesh", cls=MeshArgument, type=MESH, required=False)
 @click.argument("node", type=NODE, required=False)
-@click.option("--dead-for", type=Duration(LIFETIME, may_be_zero=True),
+@click.option("--dead-for", type=Duration(ADMIN_CERTIFICATE_LIFETIME, may_be_zero=True),
               help="Instead of NODE, forget all members that have been offline for this long, such as 7d.")  # fmt: skip
 @click.option("--dry-run", is_flag=True, help="Only list the members that would be forgotten.")
 @with_settings

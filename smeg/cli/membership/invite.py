@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from smeg.argument_limits import LIFETIME
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.output import Cell, local_time, show_rows
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
@@ -34,7 +34,7 @@ from smeg.steps.inviting import CODE_SECONDS, fetch_tokens, new_code, new_token_
 @click.option("--qr", is_flag=True, help="Show the short code as a QR code, too.")
 @click.option("--uses", type=BoundedInt(1), default=1, show_default=True,
               help="How many nodes can join with the token.")  # fmt: skip
-@click.option("--expires", type=Duration(LIFETIME), default=f"{TOKEN_HOURS}h", show_default=True,
+@click.option("--expires", type=Duration(ADMIN_CERTIFICATE_LIFETIME), default=f"{TOKEN_HOURS}h", show_default=True,
               help="How long the token is valid, such as 10m or 7d.")  # fmt: skip
 @click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
               help="Peers accept connections and relay for others. With client, the new node never does.")  # fmt: skip

@@ -23,7 +23,7 @@ from smeg.cli.membership.token_cache import caching_token_on_failure, join_reque
 from smeg.cli.parameters import FileOrText
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.clock_check import TOLERATED_SKEW, how_to_set, skew_text
+from smeg.clock_check import TOLERATED_SKEW, clock_correction_hint, skew_text
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MemberRow
 from smeg.commands.meshes import JOIN_MESH, OtherTags
@@ -115,7 +115,7 @@ def report_clock_skew(token: str) -> None:
     if not invite.serial - TOLERATED_SKEW <= now <= invite.deadline + TOLERATED_SKEW:
         ahead = now - invite.serial  # The serial number is the time of issue.
         report("note", f"this host's clock is about {skew_text(ahead)}")
-        report("hint", how_to_set(ahead))
+        report("hint", clock_correction_hint(ahead))
 
 
 def _read_token(source: str | None) -> str:

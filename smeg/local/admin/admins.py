@@ -9,7 +9,7 @@ from __future__ import annotations
 from binascii import a2b_base64
 from math import inf
 
-from smeg.argument_limits import LIFETIME
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.admins import (
     ADMIN_ADD,
     ADMIN_LIST,
@@ -78,7 +78,7 @@ def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedA
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
     revoked = [each.serial for each, old in changes if isinstance(old, AdminCertificate) and old.key == target.key]
     serial = max(context.wall(), max(revoked, default=0) + 1)
-    grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + LIFETIME)
+    grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + ADMIN_CERTIFICATE_LIFETIME)
     return Change(documents=_certify(context, target.key, serial, grant, at=0), response=response)
 
 
@@ -88,9 +88,9 @@ def renew_admins(context: MeshContext) -> None:
         return
     wall = context.wall()
     for admin in _newest_certificates(context.directory):
-        if 2 * (admin.grant.expires - wall) < LIFETIME:
+        if 2 * (admin.grant.expires - wall) < ADMIN_CERTIFICATE_LIFETIME:
             # The serial says since when a node has been an admin, so it stays the same.
-            grant = replace(admin.grant, expires=wall + LIFETIME)
+            grant = replace(admin.grant, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
             context.committer.commit(Change(documents=_certify(context, admin.key, admin.serial, grant, at=wall)))
 
 

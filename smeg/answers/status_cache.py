@@ -53,7 +53,7 @@ from smeg.replacing import replace
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 
 
-class Dashboard:
+class StatusCache:
     """The read model of the daemon. It holds a mesh from `MeshAnnounced` until `MeshStopped`."""
 
     def __init__(
@@ -75,7 +75,7 @@ class Dashboard:
         """By id."""
         self._keepalive = keepalive
         self._name = name
-        self.rights: DaemonPrivileges | None = None
+        self.privileges: DaemonPrivileges | None = None
         """The daemon's user and capabilities. None in the simulator."""
         self._started = started
         self._supervision = m.SupervisorReport(())
@@ -286,8 +286,8 @@ class Dashboard:
             status["uplink"] = {"reached": self._uplink.reached}
         if self._metrics_served is not None:
             status["metrics"] = self._metrics_served.endpoint
-        if self.rights is not None:
-            status["rights"] = self.rights
+        if self.privileges is not None:
+            status["rights"] = self.privileges
         return status
 
     @property

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.simulation import World
-from smeg.answers.dashboard import STATES
+from smeg.answers.status_cache import STATES
 from smeg.commands.checking import validate_arguments
 from smeg.commands.members import MEMBERS
 from smeg.errors import LocalError
