@@ -31,7 +31,7 @@ class Lies:
     def _lie(self, to: list[NodeKey]) -> None:
         liar = self.bench.cores[self.liar]
         reports = [
-            StateUpdate(other, liar._states.incarnation(other) + 1, liar._refresh.epoch + 3, MemberState.DEAD)
+            StateUpdate(other, liar._states.incarnation(other) + 1, liar._roll_call.epoch + 3, MemberState.DEAD)
             for other in self.others
         ]
         for other in to:

@@ -382,7 +382,7 @@ def remembered(thing: object) -> int:
     for value in vars(thing).values():
         if isinstance(value, dict | list | set):
             found += len(value)
-        elif type(value).__name__ in ("Refresh", "MemberStates", "FailureDetector", "Isolation", "Probes"):
+        elif type(value).__name__ in ("RollCall", "MemberStates", "FailureDetector", "Isolation", "Probes"):
             found += remembered(value)
     return found
 

@@ -35,11 +35,11 @@ def test_dead_leaders_are_followed_by_the_next() -> None:
     gone = list(bench.known)[:dead]
     bench.kill(*gone)
     assert bench.run(dead * (SILENT_EPOCHS + 1) * HB + HB, partial(bench.agree, *gone))
-    epoch = max(bench.cores[key]._refresh.epoch for key in bench.living)
+    epoch = max(bench.cores[key]._roll_call.epoch for key in bench.living)
     bench.run(3 * HB)
     leaders = {bench.views[key].leader for key in bench.living}
     assert leaders == {list(bench.known)[dead]}
-    assert all(bench.cores[key]._refresh.epoch > epoch for key in bench.living)
+    assert all(bench.cores[key]._roll_call.epoch > epoch for key in bench.living)
     assert bench.false_deaths() == set()
 
 
@@ -69,7 +69,7 @@ def test_the_next_leader_gets_the_full_time_when_the_former_is_reported_dead_dur
 def test_calm_times_space_the_epochs_out_until_a_member_dies() -> None:
     bench = Bench(members(4))
     leader, *_, victim = bench.known
-    refresh = bench.cores[leader]._refresh
+    refresh = bench.cores[leader]._roll_call
     bench.run((IDLE_AFTER_INTERVALS + 2) * HB)
     calm = refresh.epoch
     bench.run((IDLE_INTERVALS - 2) * HB)

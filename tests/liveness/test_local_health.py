@@ -54,7 +54,9 @@ def pruned_by_two_that_flap() -> set[NodeKey]:
             bench.cut_off(*flapping)
             bench.run(1.0)
             for key in flapping:
-                beat = HeartbeatMessage(bench.cores[key]._refresh.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+                beat = HeartbeatMessage(bench.cores[key]._roll_call.epoch, bytes(8), 0, 0.0).pack(
+                    PayloadKind.BEAT.value
+                )
                 bench.deliver(key, received(bench.random.choice(others), beat))
             bench.run(1.0)
             bench.heal()

@@ -134,13 +134,13 @@ def test_a_member_that_answers_again_is_excused_for_the_epochs_of_its_absence() 
 def test_missing_answers_are_fetched_before_anybody_is_pruned(monkeypatch: pytest.MonkeyPatch) -> None:
     """Answers may not reach every node, because gossip can die out and messages are lost."""
     lacking: list[int] = []
-    find_silent = Epochs._find_silent
+    find_silent = Epochs._prune_absent
 
     def noted(epochs: Epochs, now: float) -> None:
-        lacking.append(epochs._refresh.missing_twice().bit_count())
+        lacking.append(epochs._roll_call.missing_twice().bit_count())
         find_silent(epochs, now)
 
-    monkeypatch.setattr(Epochs, "_find_silent", noted)
+    monkeypatch.setattr(Epochs, "_prune_absent", noted)
     Bench(members(30), SLOW, loss=0.2).run(40.0)
     assert len(lacking) > 100
     assert sum(lacking) == 0

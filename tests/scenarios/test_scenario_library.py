@@ -66,7 +66,7 @@ def shrunk(name: str, nodes: int, check: str) -> ShrinkResult:
 @pytest.mark.long
 def test_one_observer_that_is_believed_though_it_hears_nobody_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, a node that hears nobody declares everybody else dead."""
-    monkeypatch.setattr(Heartbeat, "_is_cut_off", lambda self, now: False)
+    monkeypatch.setattr(Heartbeat, "_may_be_cut_off", lambda self, now: False)
     monkeypatch.setattr(LocalHealth, "works", lambda self, now: True)
     monkeypatch.setattr(failure_detector, "QUORUM", 1)
     monkeypatch.setattr(failure_detector, "MIN_SUSPECTING", 1)

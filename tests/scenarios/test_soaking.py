@@ -96,7 +96,7 @@ expect: {always: [no-live-node-pruned], at-end: [one-leader]}
 def test_a_failure_has_the_kind_of_its_check_and_may_end_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     script = parse(SCRIPT.replace("{wait: 9 s, kill: clients-9 }, ", ""), "made.yaml")
     assert attempt(Run(script, 5, 1, "simulated")).failures == {}
-    monkeypatch.setattr(Heartbeat, "_is_cut_off", lambda self, now: False)
+    monkeypatch.setattr(Heartbeat, "_may_be_cut_off", lambda self, now: False)
     monkeypatch.setattr(LocalHealth, "works", lambda self, now: True)
     monkeypatch.setattr(failure_detector, "QUORUM", 1)
     monkeypatch.setattr(failure_detector, "MIN_SUSPECTING", 1)
