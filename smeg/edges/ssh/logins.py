@@ -177,7 +177,7 @@ def _check_user(user: str, address: IPv6Address) -> None:
 
 
 def _login_file(account: Account, node: str) -> str:
-    if not re.fullmatch(f"[a-z2-7]{{{NODE_ID}}}", node):
+    if not re.fullmatch(f"[a-z2-7]{{{NODE_ID_LENGTH}}}", node):
         raise LocalError("bad-reply", f"{node!r} is not the id of a node")
     return f"{account.user.pw_dir}/.ssh/smegmesh/{node}"
 
