@@ -72,7 +72,7 @@ class Keeper(HostReconciler):
 
     def set_up(self, case: Case) -> ApplyResult:
         can_rewrite = case.facts.can_rewrite_packets and self.tables.can_rewrite_packets()
-        case = replace(case, facts=replace(self.read(), can_rewrite_packets=can_rewrite))
+        case = replace(case, facts=replace(self.refresh_facts(), can_rewrite_packets=can_rewrite))
         names = [HOME.interface, WORK.interface]
         applied = self.apply(case.plan(), lambda: case.plan(is_filtered=False), case.facts, names, True)
         assert applied == ApplyResult(sysctls=applied.sysctls), (applied, case)

@@ -22,7 +22,7 @@ from tests.liveness.liveness_bench import (
     members,
     run_epochs,
 )
-from tests.liveness.liveness_bench import roll_call as answers
+from tests.liveness.liveness_bench import refresh as answers
 
 QUICK = DetectionConfig(0.5, fast=False)
 """So short an interval that two more epochs begin before one is judged."""

@@ -18,7 +18,7 @@ class LossyRelay:
         self.pairs = [tuple(sorted(keys, key=keys.get, reverse=not sender_has_lower_key))]
         self.is_lossy = True
         self.lost = 0
-        arrive = HandshakingInterface._arrive
+        arrive = HandshakingInterface._deliver
 
         def arrive_unless_lost(device, key, port, to):
             if self.is_lossy and device.host in keys and key in keys.values():
@@ -26,7 +26,7 @@ class LossyRelay:
                 return None
             return arrive(device, key, port, to)
 
-        monkeypatch.setattr(HandshakingInterface, "_arrive", arrive_unless_lost)
+        monkeypatch.setattr(HandshakingInterface, "_deliver", arrive_unless_lost)
 
     def _devices(self, name: str):
         return self.stage.tunnels.devices[name].values()

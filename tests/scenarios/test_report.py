@@ -182,7 +182,7 @@ timeline: [{at: 1 s, pause: {hosts: peers-2, lasts: 5 s}}, {at: 20 s, pause: {ho
 
 def test_a_long_run_has_fewer_samples_with_the_same_sums(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scenarios.runner.time_series.MAX_SAMPLES", 4)
-    done = run_data("hosts: {peers: {count: 3}}\nlasts: 16 s\n", 3).play
+    done = run_data("hosts: {peers: {count: 3}}\nlasts: 16 s\n", 3).result
     assert [sample.at for sample in done.series.samples] == [0.0, 8.0, 16.0]
     assert sum(sample.volume for sample in done.series.samples) == sum(volume for _, volume in done.sent.values())
 

@@ -119,7 +119,7 @@ def test_a_route_without_its_loop_check_is_found(monkeypatch: pytest.MonkeyPatch
     """With this bug, a bridge takes a route that crosses one of its own meshes."""
 
     def wrong(self: PathVector, prefix: IPv6Network) -> list[CandidateRoute]:
-        if prefix in self._originated or prefix in self._overlays:
+        if prefix in self._originated or prefix in self._mesh_prefixes:
             return []
         advertisements = (
             (mesh, advertised[prefix])
