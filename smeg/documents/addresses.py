@@ -40,8 +40,7 @@ def overlay_prefix(mesh: str) -> IPv6Network:
 def overlay_address(mesh: str, wireguard: bytes, collision: int = 0) -> IPv6Address:
     """Derive the address of a WireGuard key in a mesh. A node raises `collision` if one with a lower key has the same.
 
-    Interface id 0 is not used, because it is the subnet-router anycast address (RFC 4291, 2.6.1). The first hash that
-    is not 0 is taken.
+    Interface id 0 is the subnet-router anycast address (RFC 4291, 2.6.1), so the first hash that is not 0 is taken.
     """
     interface_id = bytes(8)
     attempt = 0

@@ -57,8 +57,7 @@ def seal_admin_change(
     part: int = 0,
     parts: int = 1,
 ) -> Document:
-    """If `appoints` is set, make the holder of `about` an admin. Otherwise revoke it and all earlier certificates of
-    its key.
+    """Appoint the admin with the certificate `about`, or else revoke that and all earlier certificates of its key.
 
     `still_valid` has the hash prefixes of the admin's documents that stay valid. A long list is split into `parts`.
     """

@@ -30,7 +30,6 @@ class Annex:
 
     mesh: str
     hash: bytes
-    """The hash of the document."""
     raw: bytes = field(repr=False)
     node: NodeKey
     label: str

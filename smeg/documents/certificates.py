@@ -1,7 +1,6 @@
 """Signs and parses certificates: the chain root → admin → invite → node, and the countersignature that admits a node.
 
-Each certificate names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py`
-verifies certificates.
+Each names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py` verifies them.
 
 A new field goes into the certificate's class, the `new_…` function that writes it, and `read_certificate`.
 """
@@ -145,8 +144,7 @@ class NodeCertificate(Struct, frozen=True):
     wireguard: bytes
     curve: bytes
     serial: int
-    """Normally the time when the node joined, in seconds since 1970. It grows with every certificate of a node, except
-    when an admin renews one."""
+    """Normally the Unix time of the join. It grows with every certificate of a node, except in a renewal."""
     grant: Grant
     proof: bytes = b""
     """Proves that the node holds its two X25519 keys (`exchange_proofs.py`). Empty if from release 0.1."""
@@ -160,8 +158,7 @@ class NodeCertificate(Struct, frozen=True):
 
 
 class Countersignature(Struct, frozen=True):
-    """Admits a node. A peer signs it if the invite has a use left. A node certificate from an invite counts
-    only with a countersignature."""
+    """Admits a node whose certificate is from an invite. A peer signs it if the invite has a use left."""
 
     document: Document
     certificate: bytes

@@ -10,16 +10,13 @@ from __future__ import annotations
 from smeg.documents.endpoints import Endpoint
 from smeg.ports import DEFAULT_WIREGUARD_PORT
 
-WIREGUARD_PORT = DEFAULT_WIREGUARD_PORT
-"""The WireGuard port of a member whose configuration names no other."""
-
 
 def gossip_endpoints(code_endpoint: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
     """The endpoints at which to dial the gossip port of a member. If its short code was answered at `code_endpoint`,
     the endpoints at that host come first."""
     if code_endpoint is None:
         return published
-    port_offset = code_endpoint.port - WIREGUARD_PORT
+    port_offset = code_endpoint.port - DEFAULT_WIREGUARD_PORT
     ports = [each.port for each in published] + [each.port + port_offset for each in published]
     same_host = (Endpoint(code_endpoint.host, port) for port in ports if 0 < port < 65536)
     return tuple(dict.fromkeys((*same_host, *published)))

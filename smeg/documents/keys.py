@@ -123,8 +123,7 @@ def shared_secret(secret: Secret, other: bytes) -> bytes:
 def possession_proof(secret: Secret, other: bytes, message: bytes) -> bytes:
     """Prove to the holder of the X25519 key `other` that this node holds `secret`. The proof is bound to `message`.
 
-    It is a keyed BLAKE2b hash of 32 bytes. The key is the Diffie-Hellman value, so only the two sides can compute it.
-    Raises `RemoteError`.
+    It is a BLAKE2b MAC of 32 bytes, keyed with the Diffie-Hellman value of the two sides. Raises `RemoteError`.
     """
     return hashlib.blake2b(
         message, key=shared_secret(secret, other), digest_size=32, person=b"smeg-possession"
@@ -143,8 +142,8 @@ def check_ed25519(key: bytes) -> NodeKey:
     """`key` as a `NodeKey`. Raises `RemoteError` if it is not canonical or has a small order.
 
     The eight points of small order have y in {0, 1, -1, ±y8}. On the curve, y8 and -y8 solve d·y⁴ + 2·y² - 1 = 0,
-    because the doubling of a point of order 8 has y = 0 exactly when that holds. This test is cheaper than a comparison
-    with eight encodings.
+    because the doubling of a point of order 8 has y = 0 exactly when that holds. This is cheaper than eight
+    comparisons.
     """
     if len(key) != KEY_BYTES:
         raise RemoteError("bad-key", f"an Ed25519 key has 32 bytes, not {len(key)}")

@@ -280,8 +280,7 @@ def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:
 
 
 def read_remove(document: Document, fields: Fields | None = None) -> Leave | AdminDocument:
-    """Parse a leave or an admin document. `fields` are those of the document, if they were parsed already. Raises
-    `RemoteError`.
+    """Parse a leave or an admin document, reusing its `fields` if they were parsed already. Raises `RemoteError`.
 
     A `HistoryList` is returned as a `NodeEviction`, until `recognise_history_list` is given its signer.
     """
@@ -313,8 +312,7 @@ def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEv
 
 
 def recognise_history_list(document: AdminDocument, signer: bytes) -> AdminDocument:
-    """The document as a `HistoryList`, if it is one. No field says so: only its key does, which depends on the key of
-    the admin that signed it."""
+    """Convert a document to a `HistoryList` if its key, derived from its `signer`, shows that it is one."""
     if type(document) is NodeEviction and not document.invite and document.node in history_list_keys(signer):
         return HistoryList(**_admin_attributes(document), entries=document.staying)
     return document
@@ -353,12 +351,9 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
         return eviction
     common["token"] = read_token_summary(fields.unchecked("token"))
     if eviction.invite:
-        is_revocation = eviction.subject == cancellation_key(eviction.invite)
-        return (
-            InviteRevocation(**common, invite=eviction.invite, staying=listed, closed=eviction.closed)
-            if is_revocation
-            else eviction
-        )
+        if eviction.subject != cancellation_key(eviction.invite):
+            return eviction
+        return InviteRevocation(**common, invite=eviction.invite, staying=listed, closed=eviction.closed)
     if "forgets" in fields and eviction.subject == forgotten_records_key(listed):
         return ForgottenRecords(**common, records=listed)
     try:

@@ -1,8 +1,7 @@
 """Signs and reassembles the versions of mesh-wide settings, such as the access rules (ACL).
 
 A long value is split into several documents, which are valid only together. While the parts of a new version arrive,
-the previous version stays complete. An empty value means unset. `smeg.model.settings.merged_state` picks the winning
-version.
+the previous version stays complete. An empty value means unset. `smeg.model.settings.merged_state` picks the winner.
 """
 
 from __future__ import annotations

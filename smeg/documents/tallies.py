@@ -70,8 +70,7 @@ def count_key(certified: CertifiedNode) -> bytes:
 def uses_by_count_key(
     credentials: Iterable[CertifiedNode], tallies: Collection[Tally], before: float = float("inf")
 ) -> dict[bytes, int]:
-    """Count the nodes admitted before a time: the maximum, over all tallies, of its count plus the later
-    credentials."""
+    """Count the admissions before a time: the maximum, over all tallies, of the count plus the later credentials."""
     first_admissions: dict[tuple[bytes | None, NodeKey], CertifiedNode] = {}
     for certified in sorted(credentials, key=lambda each: (each.admitted_at, each.credential)):
         if certified.joined_with is not None:

@@ -26,8 +26,6 @@ VersionVector = Mapping[bytes, int]
 
 
 class SettingChange(Struct, frozen=True):
-    """A change that an admin has made to a setting."""
-
     by: bytes
     number: int
     at: int

@@ -6,8 +6,7 @@ When an eviction arrives from a neighbour:
    (`chain.py`). `replica.py`, the CRDT, merges it.
 2. `roster.py` marks the evicted node as removed, and `removals.py` finds the nodes whose admission depended on it.
 3. `rumours.py` forwards the eviction to the other neighbours, and `snapshots.py` notifies this node's other actors.
-4. A member that was offline misses the gossip. Anti-entropy (`repair.py`) later finds that its digest differs, and
-   fetches the eviction.
+4. A member that was offline misses the gossip, and fetches the eviction later by anti-entropy (`repair.py`).
 
 `docs/internals/protocol.md` specifies the protocol.
 """

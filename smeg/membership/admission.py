@@ -136,8 +136,7 @@ class Admission:
         return self._chain.verify_credential(signed.hash, {**attached, signed.hash: countersignature})
 
     def _timestamp(self, invite: InviteCertificate, own: CertifiedNode) -> int:
-        """The timestamp for a countersignature. For an ephemeral member it drives garbage collection, so it is
-        corrected by the clock error."""
+        """The timestamp for a countersignature. An ephemeral member's drives GC, so the clock error is corrected."""
         if not invite.grant.ephemeral:
             return self._wall()
         return max(0, min(self._wall() - self.clock_error, invite.deadline, own.expires - 1))

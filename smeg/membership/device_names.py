@@ -1,8 +1,7 @@
 """Resolves names to devices (plain WireGuard clients without a daemon, each attached to a peer) within one mesh.
 
 NAME matches every device with that name. A member with the same name takes precedence, so no peer can hijack a member's
-name by adding a device. NAME.PEER matches one device. PEER is always the device's primary peer, even while its backup
-peer serves it.
+name by adding a device. NAME.PEER matches one device. PEER is the primary peer, even while the backup peer serves it.
 """
 
 from __future__ import annotations
@@ -14,14 +13,9 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model.devices.device_list import Device
+from smeg.model.membership import name_resolution
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import (
-    Candidate,
-    NameResolver,
-    ambiguous_name_error,
-    member_candidates,
-    names_of,
-)
+from smeg.model.membership.name_resolution import Candidate, NameResolver, member_candidates, names_of
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, Device]]
 """Devices by address, each with the key of the peer that serves it."""
@@ -43,16 +37,15 @@ def describe_device(devices: Devices, members: Members, address: IPv6Address) ->
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
     """The address of the device that a text names. As in DNS, None if the text may also name a member. Raises
     `LocalError` (`ambiguous-node`)."""
-    candidates: list[Candidate[NodeKey | IPv6Address]] = [
-        *member_candidates(members),
-        *device_candidates(devices, members),
-    ]
+    candidates: list[Candidate[NodeKey | IPv6Address]] = [*member_candidates(members)]
+    candidates += device_candidates(devices, members)
     meanings = NameResolver(candidates).meanings(text)
     addresses = [each for each in meanings if isinstance(each, IPv6Address)]
     if not addresses or addresses != meanings:
         return None
     if len(addresses) > 1:
-        raise ambiguous_name_error(text, [describe_device(devices, members, each) for each in addresses])
+        descriptions = [describe_device(devices, members, each) for each in addresses]
+        raise name_resolution.ambiguous_name_error(text, descriptions)
     return addresses[0]
 
 

@@ -74,9 +74,7 @@ class GarbageCollector:
     def choose_horizon(self, time: int) -> bool:
         """Choose the latest tally that is not later than `time`. Returns whether the horizon has changed."""
         self.trusted = {
-            node: tally
-            for node, tally in self.published.items()
-            if tally.before <= time and self._is_trusted_signer(node, time)
+            node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
         }
         # An older release would send the dropped documents back.
         candidates = () if self._roster.members.has_member_without_gc else self.trusted.values()
@@ -93,7 +91,7 @@ class GarbageCollector:
         if self._own_tally.before > time:
             self._own_tally = self.count(time)
 
-    def _is_trusted_signer(self, node: NodeKey, time: int) -> bool:
+    def _may_sign(self, node: NodeKey, time: int) -> bool:
         """Whether a node's tally is trusted: it is or was a peer, and is not evicted, orphaned or quarantined."""
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
@@ -154,18 +152,16 @@ class GarbageCollector:
         """Build a tally of all uses before a time that this node knows. Scans all certificates."""
         credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
         days = {count_key(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
-        carried_over: dict[bytes, int] = {}
+        carried: dict[bytes, int] = {}
         for tally in self.tallies:
-            carried_over |= {
-                key: min(count.last_day, carried_over.get(key, LAST_DAY)) for key, count in tally.counts.items()
-            }
-        days = carried_over | days
+            carried |= {key: min(count.last_day, carried.get(key, LAST_DAY)) for key, count in tally.counts.items()}
+        days = carried | days
         uses = uses_by_count_key(credentials, self.tallies, before)
         counts = {key: Count(number, days.get(key, LAST_DAY)) for key, number in uses.items()}
 
         def priority(key: bytes) -> tuple[bool, int, bytes]:
             """Highest for a count whose certificates may be gone, and whose invitation is still valid."""
             day = counts[key].last_day
-            return key in carried_over and day >= before // DAY, day, key
+            return key in carried and day >= before // DAY, day, key
 
         return Tally(before, {key: counts[key] for key in sorted(counts, key=priority)[-MAX_COUNTS:]})

@@ -70,8 +70,7 @@ class GcDriver:
         return self._must_rejoin or (record is not None and self._gc.is_collectable(record))
 
     def follow_horizon(self, now: float, force: bool) -> StoreChanges | None:
-        """Update the horizon if tallies have changed or `force` is set, and collect garbage. None if it has not
-        moved."""
+        """Update the horizon if tallies have changed or `force` is set. Collects garbage if it moves, else None."""
         store, gc = self._store, self._gc
         inputs = gc.published, store.roster.members.has_member_without_gc
         if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not force):

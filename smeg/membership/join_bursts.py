@@ -1,8 +1,7 @@
 """Detects bursts of joins or node record updates (as after a relay's failure), and batches updates during a burst.
 
 Each snapshot of the members wakes nearly all actors, and each gossip message wakes all clients of a peer. So during a
-burst both are delayed, unless the update is urgent. A burst begins when a token bucket runs empty. Times are monotonic
-seconds.
+burst both are delayed, unless the update is urgent. A burst begins when a token bucket runs empty. Times are monotonic.
 """
 
 from __future__ import annotations
@@ -36,8 +35,7 @@ class BurstDetector:
         self._is_announcement_urgent = False
 
     def add(self, changes: StoreChanges, now: float) -> float:
-        """Take tokens for new documents, which may start a burst. Returns the current batch interval in seconds; 0 for
-        no batching."""
+        """Take tokens for new documents, which may start a burst. Returns the batch interval in seconds, or 0."""
         buckets = (self._joins if key in changes.newly_certified else self._changes for key in changes.changed)
         is_within_rate = all(bucket.take(now) for bucket in buckets)
         if not is_within_rate:

@@ -24,8 +24,7 @@ also checks as soon as it knows all members, so that its namesakes soon learn th
 def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
     """The members that had a name before the others. `namesakes` are all members with this name.
 
-    There are several if they took the name at the same moment, or if they run a release that does not say who had it
-    before.
+    There are several if they took the name at the same moment, or run a release without `earlier_holders`.
     """
     if len(namesakes) < 2:
         return list(namesakes)

@@ -130,7 +130,7 @@ class PresenceEvidence:
     ) -> None:
         self._records = records
         self._admins = admins
-        self._observations: defaultdict[NodeKey, list[_Observation]] = defaultdict(list)
+        self._seen: defaultdict[NodeKey, list[_Observation]] = defaultdict(list)
         self._absences: defaultdict[NodeKey, list[_Absence]] = defaultdict(list)
         nodes = sorted(records)
         report_days: list[int] = []
@@ -155,12 +155,12 @@ class PresenceEvidence:
         if day:
             own_report = self._report_of(node)
             confirmed_day = day if own_report is None else min(day, own_report.day)
-            self._observations[node].append(_Observation(confirmed_day, report.since))
+            self._seen[node].append(_Observation(confirmed_day, report.since))
 
     def stays(self, record: Record, expires: int, wall: int) -> bool:
         """Whether the node of a record is still a member although its certificate has expired."""
         node = record.node
-        if node not in self._observations and not record.presence_report:
+        if node not in self._seen and not record.presence_report:
             # The node runs an older release, and no node with a newer one has ever seen it.
             return False
         if min(wall // DAY, self._agreed_day) - self._last_day_up(node, expires) >= MAX_ABSENCE:
@@ -185,13 +185,13 @@ class PresenceEvidence:
         if any(self._could_have_renewed(admin, expires // DAY) for admin in self._admins):
             # The admin has not seen the node, or has declined to renew it. Other members cannot overrule that.
             return certified_on
-        days = [each.day for each in self._observations.get(node, ()) if each.reporter_up_since < reporters_up_before]
+        days = [each.day for each in self._seen.get(node, ()) if each.reporter_up_since < reporters_up_before]
         return max([certified_on, *days])
 
     def _could_have_renewed(self, admin: NodeKey, expiry_day: int) -> bool:
         """Whether an admin was up when a certificate expired, and for `RENEWAL_GRACE` after that."""
         report = self._report_of(admin)
-        last_seen = max((each.day for each in self._observations.get(admin, ())), default=0)
+        last_seen = max((each.day for each in self._seen.get(admin, ())), default=0)
         return report is not None and report.since <= expiry_day and last_seen >= expiry_day + RENEWAL_GRACE
 
 

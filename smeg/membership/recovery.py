@@ -83,8 +83,7 @@ class Recovery:
         return [m.SaveManifest(self._store.mesh, self._manifest)] if before != self._manifest else []
 
     def request_save(self) -> None:
-        """Make the next `update` save the manifest. Before the first call it saves nothing: the mesh may have no
-        folder."""
+        """Make the next `update` save. It saves nothing before the first call: the mesh may have no folder yet."""
         self._may_save, self._saved = True, None
 
     def _recompute(self) -> None:

@@ -36,7 +36,7 @@ class Removals:
         """The first 8 bytes of the keys of all nodes that an admin has confirmed as members."""
         self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
         """By the first 8 bytes of the hash of a record: a document that lists it."""
-        self._closed_invites: Map[bytes, Map[NodeKey, Revocation]] = Map()
+        self._revocations: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
         self.retired = RetiredTokens()
         self._orphan_cache: Map[bytes, bool] = Map()
@@ -47,7 +47,7 @@ class Removals:
         self._applied = other._applied
         self._confirmed = other._confirmed
         self._forgotten_records = other._forgotten_records
-        self._closed_invites = other._closed_invites
+        self._revocations = other._revocations
         self.retired = other.retired
         self._orphan_cache = other._orphan_cache
 
@@ -70,18 +70,18 @@ class Removals:
             self._applied = self._applied.delete(document.node)
             if isinstance(document, Revocation) and document.closed:
                 invites.add(document.invite)
-                others = self._closed_invites[document.invite].delete(document.node)
-                self._closed_invites = (
-                    self._closed_invites.set(document.invite, others)
+                others = self._revocations[document.invite].delete(document.node)
+                self._revocations = (
+                    self._revocations.set(document.invite, others)
                     if others
-                    else self._closed_invites.delete(document.invite)
+                    else self._revocations.delete(document.invite)
                 )
         for document in new:
             self._applied = self._applied.set(document.node, document)
             if isinstance(document, Revocation) and document.closed:
                 invites.add(document.invite)
-                others = self._closed_invites.get(document.invite, Map())
-                self._closed_invites = self._closed_invites.set(document.invite, others.set(document.node, document))
+                others = self._revocations.get(document.invite, Map())
+                self._revocations = self._revocations.set(document.invite, others.set(document.node, document))
         self._orphan_cache = Map()
         affected = {document.subject for document in (*old, *new)}
         if invites:
@@ -176,7 +176,7 @@ class Removals:
         return self._admins.is_in_force(certified.admin, certified.signed_by_admin)
 
     def _revocations_of_invite(self, certified: CertifiedNode) -> Iterable[Revocation]:
-        return self._closed_invites.get(certified.invite, Map()).values() if certified.invite is not None else ()
+        return self._revocations.get(certified.invite, Map()).values() if certified.invite is not None else ()
 
     def _excludes(self, revocation: Revocation, certified: CertifiedNode) -> bool:
         """Whether a revocation ends a node's membership. If the invitation has only expired, confirmed nodes stay even

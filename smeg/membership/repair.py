@@ -6,8 +6,7 @@
 3. `KEY_DIGESTS` lists the nodes in a small range, each with a digest. The receiver sends its `DOCUMENTS` about the
    nodes that differ. It asks for the sender's by `GET_DOCUMENTS`, or by `GET_WITH_CERTIFICATES` if it lacks these, too.
 4. A node may have many annexes, of which only one differs. So for a node with annexes, the receiver instead lists the
-   annexes that it has (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in the other
-   direction.
+   annexes that it has (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in reverse.
 
 A node that has lost documents (`recovery.py`) never sends the digest or the description of the root range: it opens
 with `EMPTY`, and describes the sixteen subranges. Either message thus proves that its sender is intact.

@@ -98,9 +98,8 @@ class RepairRounds:
             offline if hidden and (not candidates or self._random.random() < HIDDEN_FRACTION) else offline - hidden
         )
         offline_peers = [key for key in sorted(offline_to_try) if self._is_peer(key)]
-        offline_probability = min(
-            OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline))
-        )
+        online = max(1, len(members) - len(offline))
+        offline_probability = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / online)
         tries_offline = bool(offline_peers) and (not candidates or self._random.random() < offline_probability)
         if tries_offline:
             candidates = offline_peers

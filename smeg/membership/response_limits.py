@@ -1,7 +1,6 @@
 """Rate-limits anti-entropy sessions (repairs) and response bytes with token buckets, per requester and per group.
 
 A peer's replica may differ from those of thousands of clients at once. A refused requester retries in its next round.
-Times are monotonic seconds.
 """
 
 from __future__ import annotations

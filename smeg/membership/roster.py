@@ -201,8 +201,7 @@ class Roster:
     def _reindex_invite(self, node: NodeKey, before: CertifiedNode | None, after: CertifiedNode | None) -> set[NodeKey]:
         """Returns the users of an invitation that has crossed its use limit, in either direction.
 
-        Evicted and orphaned nodes release their use. So if a malicious peer admits fake nodes, its eviction undoes the
-        harm.
+        Evicted and orphaned nodes release their use. So evicting a peer that admits fake nodes undoes the harm.
         """
         was_excluded = node in self._evicted_or_orphaned
         is_excluded = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
@@ -281,8 +280,7 @@ class Roster:
         return Action.EVICT.value if self._replica.evictions(node) else Action.LEAVE.value
 
     def proof_of_removal(self, node: NodeKey, curve: bytes) -> list[AdminDocument]:
-        """The documents of admins that have ended a node's membership. Empty if the node is a member, has left, or has
-        another CURVE key than `curve`."""
+        """The admin documents that have ended a node's membership. Empty unless `curve` is that node's CURVE key."""
         certified = self.certified(node)
         if certified is None or certified.curve != curve or node in self.members:
             return []

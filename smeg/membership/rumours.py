@@ -66,8 +66,7 @@ class Rumours:
         self.due_at = due_at if self.due_at is None else min(self.due_at, due_at)
 
     def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
-        """Drain the queue into messages for the neighbours. A neighbour from which all queued documents came is
-        skipped."""
+        """Drain the queue into messages. A neighbour from which all queued documents came is skipped."""
         to = tuple(key for key in neighbours if self._senders != {key})
         payloads = chunks(PayloadKind.DOCUMENTS, [*self._certificates, *self._statements.values()])
         self._certificates.clear()

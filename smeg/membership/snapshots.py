@@ -88,8 +88,7 @@ class SnapshotPublisher:
         return out
 
     def _poll_settings(self, schedule: Schedule) -> SettingsInForce:
-        """The current settings. As in `_authority` and `_poll_members`, the last object is reused if it is
-        unchanged."""
+        """The current settings. As in `_authority` and `_poll_members`, an unchanged object is reused."""
         documents, last = self._store.replica.admin_documents, self._last.facts.settings
         clock = self._setting_timers.poll(documents, len(self.members), schedule)
         is_same = documents is last.documents and (clock, self._recovery.loss) == (last.clock, last.loss)

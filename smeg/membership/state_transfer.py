@@ -30,7 +30,7 @@ INTERRUPTED_AFTER = 5.0
 """Seconds without a payload after which the transfer counts as interrupted."""
 OVERDUE_AFTER = 10.0
 """Seconds after the first interruption during which other members are asked for the state."""
-_PART_HEADER = struct.Struct(f">{DIGEST_BYTES}sHHH")
+_HEADER = struct.Struct(f">{DIGEST_BYTES}sHHH")
 _MAX_PARTS = 0xFFFF
 _MAX_OUT_OF_ORDER = 16_384
 """Documents that are buffered because their part arrived before the one with their certificates."""
@@ -53,13 +53,13 @@ class PartHeader(Struct, frozen=True):
 
     def with_documents(self, payload: bytes) -> bytes:
         """A `STATE_PART` payload: this header, followed by the items of `payload`."""
-        header = _PART_HEADER.pack(self.state, self.index, self.of_members, self.total)
+        header = _HEADER.pack(self.state, self.index, self.of_members, self.total)
         return pack(PayloadKind.STATE_PART, [header]) + payload[1:]
 
 
 def read_part(items: list[bytes]) -> PartHeader:
     """Raises `RemoteError`."""
-    return PartHeader(*_PART_HEADER.unpack(*expect(items[:1], _PART_HEADER.size)))
+    return PartHeader(*_HEADER.unpack(*expect(items[:1], _HEADER.size)))
 
 
 def read_taken_numbers(items: list[bytes]) -> frozenset[int]:
@@ -99,9 +99,7 @@ class StateTransfer:
     def payloads_for(self, requester: Member) -> list[bytes]:
         """All documents of the mesh."""
         store = self._store
-        of_members, others = store.repair.full_state(
-            (self._own, requester.key), store.roster.members, _PART_HEADER.size + 2
-        )
+        of_members, others = store.repair.full_state((self._own, requester.key), store.roster.members, _HEADER.size + 2)
         payloads = [*of_members, *others]
         if requester.record.protocol < Since.STATE_PARTS or len(payloads) > _MAX_PARTS:
             return payloads
@@ -202,8 +200,7 @@ class StateTransfer:
             self._interrupted_at = now + INTERRUPTED_AFTER
 
     def check_timeouts(self, schedule: Schedule) -> None:
-        """Mark the sync as interrupted or overdue. The timers start once this node has a record, which it needs to
-        ask."""
+        """Mark the sync as interrupted or overdue. The timers start once this node has the record it needs to ask."""
         if self.initial_sync is InitialSync.UNDER_WAY:
             if self._interrupted_at is None and self._own in self._store.replica.records:
                 self._note_progress(schedule.now)

@@ -17,8 +17,7 @@ class LivenessChanged(Struct, frozen=True):
     leader: NodeKey | None
     pruned: frozenset[NodeKey]
     down: frozenset[NodeKey] = frozenset()
-    """Members whose daemon is down while the host is up. They are not pruned: they keep their tunnels, but neither lead
-    nor take part in gossip."""
+    """Members whose daemon is down while the host is up. They keep their tunnels, but neither lead nor gossip."""
     timed_out_peers: frozenset[NodeKey] = frozenset()
     """Only on a client: its own peers that have timed out, although others may still reach them."""
     hidden: frozenset[NodeKey] = frozenset()
@@ -85,8 +84,7 @@ class HostProbeAnswered(Struct, frozen=True):
 
 
 class IsolationChanged(Struct, frozen=True):
-    """Whether this node is isolated: it hears no member, or has pruned all that it could hear. It then cannot know
-    which members are alive."""
+    """Whether this node hears no member, or has pruned all that it could hear, and so cannot know who is alive."""
 
     mesh: str
     is_isolated: bool

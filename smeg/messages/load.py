@@ -10,8 +10,7 @@ from smeg.documents.keys import NodeKey
 
 
 class CatchUp(Struct, frozen=True):
-    """A flush barrier: asks the Gossip actor to work off its backlog and reply with `CaughtUp`. The Heartbeat actor has
-    at most one outstanding."""
+    """A flush barrier: the Gossip actor works off its backlog, and replies `CaughtUp`. At most one is outstanding."""
 
     mesh: str
     asked_at: float

@@ -26,8 +26,7 @@ class MembersChanged(Struct, frozen=True):
     own_verdict: str = "member"
     """Whether this node itself is a member, and if not, why: see `Verdict` in `smeg/membership/roster.py`."""
     gone: tuple[tuple[NodeKey, str], ...] = ()
-    """The members removed since the receiver's previous `MembersChanged`, each with the reason: `leave`, `evict`,
-    `hidden`, or a `Verdict`."""
+    """The members removed since the receiver's last such message, and why: `leave`, `evict`, `hidden`, a `Verdict`."""
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
     initial_sync: InitialSync = InitialSync.COMPLETE

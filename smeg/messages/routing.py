@@ -50,8 +50,7 @@ class AdvertisementsChanged(Struct, frozen=True):
     mesh: str
     advertisements: Mapping[IPv6Network, Advertisement]
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
-    """Certificates for the hops of these routes, by the mesh that the hop crosses and its bridge. They prove that the
-    bridge is a member there."""
+    """By the mesh and the bridge of each hop: the certificates that prove the bridge's membership there."""
     number: int = 0
     """The host part of this node's IPv4 address; 0 if it needs none."""
     shares: tuple[Share, ...] = ()
@@ -63,8 +62,7 @@ class AdvertisementsChanged(Struct, frozen=True):
     withheld: Withheld = field(default_factory=dict)
     """The prefixes that are configured but not advertised, because forwarding to them does not work."""
     held_for: Mapping[str, int] = field(default_factory=dict)
-    """For conflict resolution: the seconds for which this node has held each host number or mapped subnet that another
-    node claims too."""
+    """The seconds for which this node has held each host number or mapped subnet that another node claims too."""
 
 
 class OwnCertificates(Struct, frozen=True):
@@ -87,8 +85,7 @@ class NetworksLost(Struct, frozen=True):
 
 
 class ExitDegraded(Struct, frozen=True):
-    """Whether this exit node is unhealthy, so that its users prefer other exit nodes. `source` is the reporting
-    actor."""
+    """Whether this exit node is unhealthy, so that its users prefer others. `source` is the reporting actor."""
 
     source: str
     reason: str

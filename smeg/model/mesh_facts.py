@@ -112,9 +112,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:
         """The keys of the devices that are evicted, by a setting or by an annex."""
-        return self.settings.evicted_devices | evictions.evicted_by_annexes(
-            self.mesh, self.members, self.annexes, self.wall
-        )
+        by_annexes = evictions.evicted_by_annexes(self.mesh, self.members, self.annexes, self.wall)
+        return self.settings.evicted_devices | by_annexes
 
     @cached_property
     def listings(self) -> Mapping[bytes, list[Listing]]:
@@ -137,17 +136,12 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def validity(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
-        device_lists, eviction_annexes = (
-            labelled(self.annexes, each.LABEL).items() for each in (device_list, evictions)
-        )
+        lists = labelled(self.annexes, device_list.LABEL).values()
+        evicting = (annex for node, annex in labelled(self.annexes, evictions.LABEL).items() if node in self.members)
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
         expiries = [
-            *(device.expires for _, annex in device_lists for device in device_list.read_body(annex.body)),
-            *(
-                evictions.read_evictions(self.mesh, annex.body)[1]
-                for node, annex in eviction_annexes
-                if node in self.members
-            ),
+            *(device.expires for annex in lists for device in device_list.read_body(annex.body)),
+            *(evictions.read_evictions(self.mesh, annex.body)[1] for annex in evicting),
             *(former.until for former in former_keys if former is not None),
         ]
         past = (each for each in expiries if each <= self.wall)

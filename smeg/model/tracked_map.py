@@ -39,8 +39,7 @@ class TrackedMap(Mapping[K, V]):
         return entries if isinstance(entries, TrackedMap) else cls(entries)
 
     def change(self, changed: Mapping[K, V | None]) -> Self:
-        """A map in which these entries are added or replaced. Those with the value None are removed. It is the same
-        object if nothing differs."""
+        """A copy with these entries set, or removed if their value is None. The same object if nothing differs."""
         keys = tuple(key for key, new in changed.items() if (old := self.table.get(key)) is not new and old != new)
         if not keys:
             return self

@@ -75,8 +75,7 @@ def parse_mesh_network(text: str) -> IPv4Network:
 
 
 def free_mesh_network(taken: Collection[IPv4Network], mesh: str = "") -> IPv4Network | None:
-    """A private /16 that overlaps none of `taken`. With the id of a mesh, the choice depends on it, so that the meshes
-    of one host get different ones."""
+    """A private /16 that overlaps none of `taken`. The `mesh` id, if given, seeds the choice, so meshes differ."""
     networks = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=MESH_LENGTH))))
     free = [network for network in networks if not any(map(network.overlaps, taken))]
     drawn = int.from_bytes(blake2b(mesh.encode(), digest_size=4).digest()) if mesh else 0

@@ -1,8 +1,7 @@
 """Proves that a device's key was generated for one peer, so that no other peer can hijack the device.
 
 A WireGuard key cannot sign. So `device add` derives it from an Ed25519 key, which signs the ids of the mesh and of the
-peer, and is then discarded. Anybody can convert the Ed25519 public key to X25519, and compare it with the key of the
-device.
+peer, and is then discarded. Anybody can convert the Ed25519 public key to X25519, and compare it with the device's key.
 """
 
 from __future__ import annotations

@@ -1,5 +1,4 @@
-"""Models Linux routes and policy routing rules, both smegmesh's own and foreign ones, and the tables and metrics in
-use.
+"""Models Linux routes and policy routing rules, own and foreign, and defines smegmesh's tables and metrics.
 
 `DIRECT_MARK` is the fwmark on WireGuard's own packets, which must bypass the tunnels.
 """

@@ -1,7 +1,6 @@
 """Defines the state of a WireGuard key rotation: the keys kept on disk, and the node's request for a new certificate.
 
-The node publishes the request in an annex, which proves that it holds the new key. An admin's daemon responds with a
-renewed certificate.
+The request is an annex with a proof of the new key. An admin's daemon responds with a renewed certificate.
 """
 
 from __future__ import annotations

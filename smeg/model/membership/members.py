@@ -135,8 +135,7 @@ class Members(Mapping[NodeKey, Member]):
         self.rekeyed: frozenset[NodeKey] = frozenset()
         """The members that have replaced their WireGuard key, whether or not the former key is still valid."""
         self.metered: frozenset[NodeKey] = NOBODY
-        """The clients on metered links. Empty unless `all_support_idle_epochs`: older members would declare them
-        dead."""
+        """The clients on metered links. Empty unless `all_support_idle_epochs`: older members would prune them."""
 
     @classmethod
     def of(cls, members: Mapping[NodeKey, Member]) -> Members:
@@ -145,8 +144,7 @@ class Members(Mapping[NodeKey, Member]):
     def change(self, changed: Mapping[NodeKey, Member | None], part_of: Members | None = None) -> Members:
         """A table in which these members are added or replaced. Members with the value None are removed.
 
-        A table that is a subset (`part_of`) of a larger one takes the roles from that table, because all nodes have to
-        agree on them.
+        A subset of a larger table (`part_of`) takes the roles from that table, because all nodes must agree on them.
         """
         result = Members()
         old = [self._table[key] for key in changed if key in self._table]
@@ -154,9 +152,9 @@ class Members(Mapping[NodeKey, Member]):
         result._possible_peers = self._possible_peers + _possible_peers(new) - _possible_peers(old)
         result._protocols = self._protocols + _protocols(new) - _protocols(old)
         result._oldest_protocol = min((result if part_of is None else part_of)._protocols, default=VERSION)
-        result._declared_clients = _updated_subset(self._declared_clients, changed, _declares_client)
-        result.decrypting_relays = _updated_subset(self.decrypting_relays, changed, _must_decrypt)
-        result.rekeyed = _updated_subset(self.rekeyed, changed, _is_rekeyed)
+        result._declared_clients = _update_set(self._declared_clients, changed, _declares_client)
+        result.decrypting_relays = _update_set(self.decrypting_relays, changed, _must_decrypt)
+        result.rekeyed = _update_set(self.rekeyed, changed, _is_rekeyed)
 
         if part_of is None:
             changed = {**changed, **result._role_changes(changed, self)}
@@ -164,13 +162,13 @@ class Members(Mapping[NodeKey, Member]):
         removed = [key for key, member in changed.items() if member is None and key in self._table]
         result._tracked = self._tracked.change(changed)
         result._table = result._tracked.table
-        result._clients = _updated_subset(self._clients, changed, _is_client)
+        result._clients = _update_set(self._clients, changed, _is_client)
         result.ranks = self.ranks.change(added, removed)
         result._by_curve = _reindex(self._by_curve, _curve, changed, self._table, result._table)
         result._by_wireguard = _reindex(self._by_wireguard, _wireguard, changed, self._table, result._table)
         result._by_address = _reindex(self._by_address, _address, changed, self._table, result._table)
         if result.all_support_idle_epochs:
-            result.metered = _updated_subset(
+            result.metered = _update_set(
                 self.metered, changed if self.all_support_idle_epochs else result._table, _is_metered
             )
 
@@ -190,8 +188,7 @@ class Members(Mapping[NodeKey, Member]):
     def _role_changes(self, changed: Mapping[NodeKey, Member | None], before: Members) -> dict[NodeKey, Member]:
         """The members whose `acts_as_client` has to change, with the new value.
 
-        A member that may be a peer can say in its record that it is a client. It then counts as a client, with two
-        exceptions:
+        A member that may be a peer counts as a client if its record says so, with two exceptions:
 
         1. While a node of release 0.1 is a member, all such members count as peers. Release 0.1 treats them as peers,
            and the roles decide which nodes monitor each other and which ones relay.
@@ -253,8 +250,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def all_support_idle_epochs(self) -> bool:
-        """Whether all members accept the longer roll call and heartbeat intervals of idle meshes and metered
-        clients."""
+        """Whether all members accept the longer heartbeat and roll call intervals of idle or metered nodes."""
         return self._oldest_protocol >= Since.IDLE_EPOCHS
 
     @property
@@ -299,7 +295,7 @@ class Members(Mapping[NodeKey, Member]):
         return key in self._table
 
 
-def _updated_subset(
+def _update_set(
     before: frozenset[NodeKey], changed: Mapping[NodeKey, Member | None], belongs: Callable[[Member], bool]
 ) -> frozenset[NodeKey]:
     """A set of members, updated after a change. It is the same object if it has the same members."""

@@ -27,7 +27,6 @@ from smeg.model.routes.load_balancing import ALL_PARTS, DEFAULT, MAX_WEIGHT, PAR
 from smeg.replacing import replace
 
 MAX_HOPS = 16
-"""Hops of a route."""
 _HOP = struct.Struct(f">{MESH_ID_BYTES}s{KEY_BYTES}sBBBI")
 HOP_BYTES = _HOP.size + 2 + SIGNATURE_BYTES
 """Bytes of a hop without names."""

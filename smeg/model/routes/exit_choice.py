@@ -18,8 +18,7 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 NO_ANSWER = "exit-no-answer"
 """The problem code for an exit that does not work."""
 ANY_EXIT_USE = "*"
-"""A wildcard for `turned_off`. A command uses it if no daemon runs, because it cannot see the next daemon's
-`exitUse`."""
+"""The wildcard for `ExitOverride.turned_off`, because a command cannot see the next daemon's `exitUse`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,7 @@ logarithm of an exponential variate. Each bridge adds a term for its weight, whi
 variate by the weight (the Gumbel trick).
 
 A node knows only the prefix of another mesh, not its members. So the prefix is split into 32 *parts* (hash buckets) by
-the first bits of the interface id, which is itself a hash. A node's position in a mesh is the part that contains its
-address.
+the first bits of the interface id, which is itself a hash. A node's position in a mesh is the part with its address.
 """
 
 from __future__ import annotations

@@ -27,8 +27,7 @@ class LocalShares:
     """The subnets whose hosts may initiate connections into the meshes."""
 
     def shared(self, asked: ShareRequest) -> LocalShares:
-        """Return a copy with the subnet of a `share` request added or replaced. Raises `LocalError`
-        (`bad-argument`)."""
+        """Return a copy with the subnet of a `share` request added or replaced. Raises `LocalError`."""
         network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
@@ -95,12 +94,8 @@ def read_network(text: str) -> IPv4Network | IPv6Network:
 
 def _read_range(text: str, network: IPv4Network | IPv6Network) -> IPv4Network:
     """Parse the mapped subnet that the user has chosen for `network`. Raises `LocalError` (`bad-argument`)."""
-    mapped_subnet = read_network(text)
-    if (
-        isinstance(mapped_subnet, IPv4Network)
-        and isinstance(network, IPv4Network)
-        and mapped_subnet.prefixlen == network.prefixlen
-    ):
-        return mapped_subnet
+    mapped = read_network(text)
+    if isinstance(mapped, IPv4Network) and isinstance(network, IPv4Network) and mapped.prefixlen == network.prefixlen:
+        return mapped
     hint = f"choose an IPv4 network with /{network.prefixlen}" if network.version == 4 else "share it without --as"
-    raise LocalError("bad-argument", f"{mapped_subnet} cannot be the mapped subnet of {network}", hint)
+    raise LocalError("bad-argument", f"{mapped} cannot be the mapped subnet of {network}", hint)

@@ -1,7 +1,6 @@
 """Defines the routing configuration: what a node advertises and accepts in each mesh, and which meshes it bridges.
 
-`smeg.routing` applies it. An *exit* is an exit node, and an *offer* is a prefix that this node is configured to
-advertise.
+`smeg.routing` applies it. An *exit* is an exit node, and an *offer* is a prefix configured for advertising.
 """
 
 from __future__ import annotations
@@ -43,8 +42,6 @@ class PrefixFilter:
 
 @dataclass(frozen=True, slots=True)
 class MeshPolicy:
-    """The policy for one mesh."""
-
     bridge: bool = False
     """Whether this node routes between this mesh and its other bridged meshes."""
     accept_defaults: bool = False

@@ -86,8 +86,6 @@ class DnsRecord(Struct, frozen=True):
 
 
 class DnsRecords:
-    """The records of one mesh."""
-
     def __init__(self, records: Iterable[DnsRecord] = ()) -> None:
         self.by_key = {each.key: each for each in sorted(records, key=lambda each: each.key)}
 

@@ -72,9 +72,8 @@ class MergedState:
     def without_trials(self) -> MergedState:
         """Preview the state after all current trials have timed out."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if summary(each.setting).until}
-        return MergedState(
-            self.name, self.settings, self._removals, replace(self._clock, expired_trials=frozenset(trials))
-        )
+        clock = replace(self._clock, expired_trials=frozenset(trials))
+        return MergedState(self.name, self.settings, self._removals, clock)
 
     @cached_property
     def versions(self) -> list[Version]:
@@ -123,9 +122,8 @@ class MergedState:
             return False
         id_ = version.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
-        return (self.name, id_) in self._clock.expired_trials or any(
-            has_seen(each.signer_vector, id_) for each in others
-        )
+        has_timed_out = (self.name, id_) in self._clock.expired_trials
+        return has_timed_out or any(has_seen(each.signer_vector, id_) for each in others)
 
     def _rank(self, version: ChangeVersion) -> tuple[bool, int, int, bytes]:
         """The last-writer-wins order: the greatest value wins."""
@@ -157,9 +155,8 @@ class MergedState:
     def last_conflicting_number(self) -> int:
         """The highest version number that was signed concurrently with the current or an earlier winner. Up to it, one
         number may denote different values for different admins."""
-        numbers = [
-            each.causal_context.last_conflicting_number for each in self.settings if each.causal_context is not None
-        ]
+        contexts = (each.causal_context for each in self.settings if each.causal_context is not None)
+        numbers = [each.last_conflicting_number for each in contexts]
         numbers += [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
         return max(numbers, default=0)
 

@@ -38,8 +38,7 @@ def end_of_trial(deadline: int) -> int:
 
 
 def summary(setting: Setting) -> Summary:
-    """Summarise a version. For other settings than the access rules, the content is the value, and there is no
-    trial."""
+    """Summarise a version. Settings other than the access rules have no trials, and their content is the value."""
     return _summary_of_rules(setting.value) if setting.name == SETTING else Summary(setting.value)
 
 

@@ -1,7 +1,6 @@
 """Declares the kinds of mesh-wide settings that admins sign, each with its merge policy. This is the only such list.
 
-A new kind needs three things. `smeg/model/addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest
-example.
+A new kind needs three things (for an example, see `addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py`):
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
    the winning version in `facts.settings.merged_state(NAME).setting`.

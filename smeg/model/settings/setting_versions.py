@@ -37,8 +37,7 @@ Release 1.2 writes no `causal_context`, so two things are estimated for its vers
    signed the preceding number or a later one, it may have been partitioned. Then the vector omits the versions that
    have a context and a later timestamp.
 2. Whether it rolls back a trial (`_legacy_rollback`): it does if the preceding number is a trial, and it is no trial
-   itself and has other content. With the same content it is a confirmation. This is skipped if no version has a
-   context.
+   itself and has other content. Equal content confirms the trial. This is skipped if no version has a context.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Derives the tags of members and devices, such as `server`, to which the access rules (ACL) refer.
 
 Admins sign tags as mesh-wide settings, for one member or for everybody who joins with an invitation. So a change takes
-effect at once, even while the member is offline. An evicted member that rejoins has only the tags of its new
-invitation.
+effect at once, even while the member is offline. An evicted member that rejoins has only its new invitation's tags.
 
 A device's tags are bound to its key, to the peer that added it, and to the time of adding. So they apply neither under
 another peer that lists the same key, nor after the device is removed and added again.

@@ -100,9 +100,8 @@ class PeerStats(Struct, frozen=True):
     age: float | None
     """Seconds since the last handshake; None if there was none."""
     received: int
-    """The bytes that have been received."""
     sent: int
-    """The bytes that have been sent."""
+    """Like `received`, in bytes."""
 
     def has_answered(self, received: int) -> bool:
         """Whether the peer has sent more than handshake initiations since the counter was at `received`. A peer that
@@ -202,8 +201,7 @@ class BackendOnHost(Protocol):
         """The version of the wireguard-go that runs the interface. Empty if there is none, or it is not known."""
 
     def read_link(self) -> InterfaceState:
-        """Read the state of the interface without the part that WireGuard reports. This is cheap. Raises
-        `device-gone`."""
+        """A cheap `read` without the part that WireGuard reports. Raises `device-gone`."""
 
 
 class Backend(Protocol):
@@ -218,16 +216,14 @@ class Backend(Protocol):
     def open(self, spec: InterfaceSpec) -> None:
         """Create the interface with its key, port and MTU, or adopt an existing one of this name that is ours.
 
-        Codes: `no-permission`, `no-backend`, `port-in-use`, `interface-taken` (one of this name exists and is not a
-        WireGuard interface of ours).
+        Codes: `no-permission`, `no-backend`, `port-in-use`, `interface-taken` (a foreign interface has this name).
         """
 
     def read(self) -> InterfaceState:
         """Read the state of the interface. Raises `device-gone` if somebody has removed it."""
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
-        """Carry out the operations in order. The first failure (code `device-failed`) stops the rest; the next `read`
-        shows which ones took effect."""
+        """Apply the operations in order, up to the first failure (`device-failed`). `read` shows which took effect."""
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         """The last handshake, the endpoint and the counters of each peer, by public key."""

@@ -1,7 +1,6 @@
 """Defines the state of the path to one member: what was negotiated with it, and the evidence from its tunnel.
 
-`smeg/paths/choice.py` chooses the path from this state. A member on a working default path has the state
-`DEFAULT_STATE`.
+`smeg/paths/choice.py` chooses the path from this state. A working default path has `DEFAULT_STATE`.
 """
 
 from __future__ import annotations
