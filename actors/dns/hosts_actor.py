@@ -137,7 +137,7 @@ class HostsActor(Actor):
         self._written_records = frozenset(
             (mesh.id, record)
             for mesh, record in zone.all_dns_records()
-            if usable(mesh.addresses_of(record.target), clashing) and (not record.is_outside or record.base in fqdns)
+            if usable(mesh.addresses_of(record.target), clashing) and (not record.is_external or record.base in fqdns)
         )
         self._undecided = decision.undecided(record.key for _, record in self._written_records if "." not in record.key)
         if self._check is not None:

@@ -11,7 +11,7 @@ from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config
 from smeg.errors import Problem, set_in_configuration_error
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.route_policy import names_exit
+from smeg.model.routes.route_policy import matches_exit
 from smeg.problems.exits import EXIT_TURNED_OFF
 from smeg.replacing import replace
 
@@ -23,7 +23,9 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
         return replace(config, exit=replace(override, turned_off=config.exit_use))
     if not config.exit_use:
         return replace(config, exit=override)
-    is_same_exit = names_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
+    is_same_exit = (
+        matches_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
+    )
     if not is_same_exit or (or_direct, override.local_names) != (config.exit_or_direct, config.exit_local_names):
         alternative = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
         raise set_in_configuration_error("exitUse", "the exit node of this host", alternative)

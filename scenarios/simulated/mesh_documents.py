@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation
-from smeg.documents.certificates import EVERYWHERE, Grant, new_countersignature, new_invite, new_node
+from smeg.documents.certificates import ALL_PREFIXES, Grant, new_countersignature, new_invite, new_node
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret, new_secret, node_key
@@ -53,7 +53,7 @@ class MeshDocuments:
         self._admin, self.credential = admin, own.hash
         """The hash of the founder's credential."""
         self._seed = new_secret(entropy)
-        self._prefixes = EVERYWHERE if trusted else ()
+        self._prefixes = ALL_PREFIXES if trusted else ()
         grant = Grant(NodeRole.PEER, self._prefixes, trusted, self._expires)
         self._trusted = trusted
         self.invite = new_invite(

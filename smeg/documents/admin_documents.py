@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.documents.certificates import (
-    EVERYWHERE,
+    ALL_PREFIXES,
     MAX_TIME,
     AdminCertificate,
     Grant,
@@ -43,7 +43,7 @@ from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, token_fie
 
 def root_certificate(root: Secret) -> Document:
     """The deterministic, self-signed admin certificate of the root key."""
-    return new_admin(root, node_key(root), 0, Grant(Role.PEER, EVERYWHERE, True, MAX_TIME))
+    return new_admin(root, node_key(root), 0, Grant(Role.PEER, ALL_PREFIXES, True, MAX_TIME))
 
 
 def seal_admin_change(

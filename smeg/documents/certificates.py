@@ -25,7 +25,7 @@ MAX_TIME = 2**40
 """The upper bound for timestamps in input, in seconds since 1970."""
 CERTIFICATE_LIFETIME = 365 * 24 * 3600
 """The lifetime of a node certificate, in seconds. An admin's daemon renews it at half-life."""
-EVERYWHERE = (IPv6Network("::/0"),)
+ALL_PREFIXES = (IPv6Network("::/0"),)
 
 
 class Role(StrEnum):

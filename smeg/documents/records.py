@@ -45,7 +45,7 @@ MAX_PARTS = 16
 PREFIX_BYTES = 8
 """The length of the key or hash prefixes in the lists that admins sign."""
 EPHEMERAL_LEASE_SECONDS = DAY
-"""The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.ends`."""
+"""The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.lease_end`."""
 NO_SPONSOR = NodeKey(b"")
 _RELEASE_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
 
@@ -81,7 +81,7 @@ class Record(Struct, frozen=True):
     """A packed `PresenceReport`: the members that the node saw recently. Empty in releases 0.1 and 1.1."""
     relays: bool = True
     """Whether the node can relay packets between members without decrypting them, which needs CAP_NET_RAW."""
-    ends: int = 0
+    lease_end: int = 0
     """An ephemeral member's lease end, after which it is garbage-collected. In seconds since 1970; 0 for never."""
     tally: bytes = b""
     """Packed use counts of ephemeral invitations (`tallies.py`). Only a few peers have one."""
@@ -242,7 +242,7 @@ class OwnRecord(Struct, frozen=True):
     earlier_holders: tuple[NodeKey, ...] = ()
     presence_report: bytes = b""
     relays: bool = True
-    ends: int = 0
+    lease_end: int = 0
     tally: bytes = b""
     version: str = __version__
     diallable: bool = True
@@ -273,8 +273,8 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
     if not own.diallable:
         fields["diallable"] = 0
     fields.update(own.profile.fields())
-    if own.ends:
-        fields["ends"] = own.ends
+    if own.lease_end:
+        fields["ends"] = own.lease_end
     # Optional fields are dropped, the last one first, until the record fits into its size limit.
     optional = {
         name: encode(each) for name, each in (("tally", own.tally), ("attendance", own.presence_report)) if each
@@ -312,7 +312,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         earlier_holders=fields.node_keys("namesakes", MAX_EARLIER_HOLDERS),
         presence_report=presence_report_in(fields.unchecked("attendance")),
         relays=fields.integer("relays", 0, 1, default=1) == 1,
-        ends=_read_lease_end(fields.unchecked("ends")),
+        lease_end=_read_lease_end(fields.unchecked("ends")),
         tally=_read_tally(fields.unchecked("tally")),
         version=_read_version(fields.unchecked("version")),
         diallable=protocol < Since.UNDIALLABLE_PEERS or fields.unchecked("diallable") != 0,

@@ -132,7 +132,7 @@ def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes,
         if client.details is not None:
             yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
             continue
-        address = ipv4.mapped(IPv4Network(ipv4.static_client_address(view.mesh, key)))
+        address = ipv4.mapped(IPv4Network(ipv4.exported_device_address(view.mesh, key)))
         prefixes = (address, prefix) if (view.ipv4 or view.ipv4_addresses) and address not in assigned else (prefix,)
         assigned.add(address)
         yield key, WgPeer(key, prefixes, None, 0)

@@ -22,8 +22,8 @@ from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import mesh_id
 from smeg.documents.admin_documents import root_certificate
 from smeg.documents.certificates import (
+    ALL_PREFIXES,
     CERTIFICATE_LIFETIME,
-    EVERYWHERE,
     AdminCertificate,
     Grant,
     Role,
@@ -65,7 +65,7 @@ def create_mesh(
         raise LocalError("bad-name", message, f"a name is {LABEL_RULE}")
     check_clock(wall)
     root, admin = _new_root(entropy, routed), new_secret(entropy)
-    grant = Grant(Role.PEER, EVERYWHERE, True, wall + ADMIN_CERTIFICATE_LIFETIME)
+    grant = Grant(Role.PEER, ALL_PREFIXES, True, wall + ADMIN_CERTIFICATE_LIFETIME)
     admin_certificate = new_admin(root, node_key(admin), wall, grant)
     mesh, node = mesh_id(node_key(root)), node_key(identity)
     proof = prove_keys(mesh, node, wireguard, curve)

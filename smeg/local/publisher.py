@@ -106,7 +106,7 @@ class Publisher:
                 self._writer.supersede(self.record)
                 self._conflicts.end()
             case m.RecordUpkeep() if self._writer is not None:
-                self._writer.set_expiry_and_tally(message.ends, message.tally)
+                self._writer.set_expiry_and_tally(message.lease_end, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
             case m.FactsChanged():

@@ -47,7 +47,7 @@ def contents_of(record: Record) -> OwnRecord:
         earlier_holders=record.earlier_holders,
         presence_report=record.presence_report,
         relays=record.relays,
-        ends=record.ends,
+        lease_end=record.lease_end,
         tally=record.tally,
         version=record.version,
         diallable=record.diallable,
@@ -92,7 +92,7 @@ class OwnRecordWriter:
             wireguard=record.wireguard,
             collision=record.collision,
             floor=record.floor,
-            ends=record.ends,
+            lease_end=record.lease_end,
             tally=record.tally,
             via=record.via if self.role is Role.CLIENT else (),
             earlier_holders=record.earlier_holders if record.name == self._wanted.name else (),
@@ -158,7 +158,7 @@ class OwnRecordWriter:
             self.raise_counter(own.record.counter)
             self._written = None
             self._last_foreign_hash = own.record.hash
-            self.set_expiry_and_tally(own.record.ends, own.record.tally or None)
+            self.set_expiry_and_tally(own.record.lease_end, own.record.tally or None)
         self.raise_floor(own.record.floor)
         if members.at(own.address) != self.certified.node:
             self._wanted = replace(self._wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
@@ -197,10 +197,12 @@ class OwnRecordWriter:
         """Set the members that had this node's name first, and so win the name conflict."""
         self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
 
-    def set_expiry_and_tally(self, ends: int, tally: bytes | None = None) -> None:
+    def set_expiry_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
         """Raise an ephemeral record's expiry, and set the signed count of token uses unless it is None."""
         wanted = self._wanted
-        self._wanted = replace(wanted, ends=max(wanted.ends, ends), tally=wanted.tally if tally is None else tally)
+        self._wanted = replace(
+            wanted, lease_end=max(wanted.lease_end, lease_end), tally=wanted.tally if tally is None else tally
+        )
 
     def set_presence_report(self, report: bytes) -> None:
         self._wanted = replace(self._wanted, presence_report=report)

@@ -1,6 +1,6 @@
 """Decides which documents of ephemeral members are garbage-collected, while keeping their token uses counted.
 
-The node record of an ephemeral member has a lease (`ends`), which the member renews. Periodically a peer signs a
+The node record of an ephemeral member has a lease (`lease_end`), which the member renews. Periodically a peer signs a
 *tally*: the number of uses of each token before a time about half a day ago (`gc_driver.py`). The latest tally is the
 GC *horizon*: each node drops the members whose leases ended before it, and refuses their records. The horizon is
 replicated, so all nodes drop the same documents, whatever their clocks show. The local clock only serves to ignore
@@ -107,7 +107,7 @@ class GarbageCollector:
     def is_collectable(self, record: Record, horizon: Tally | None = None) -> bool:
         """Whether a record can be dropped: its lease ended before the horizon, and its token use is counted."""
         horizon = horizon or self.horizon
-        certified = self._chain.certified(record.credential) if 0 < record.ends < horizon.before else None
+        certified = self._chain.certified(record.credential) if 0 < record.lease_end < horizon.before else None
         return certified is not None and self._is_counted(certified, horizon)
 
     def _is_counted(self, certified: CertifiedNode, horizon: Tally) -> bool:

@@ -1,9 +1,9 @@
 """Drives garbage collection (`garbage_collection.py`): renews this node's lease and, on a peer, signs tallies.
 
-The lease (`Record.ends`) keeps an ephemeral member from being collected. A *tally* counts the token uses before some
-time, and the latest tally is the GC *horizon*. Both use the median of the members' clocks (`clocks.py`). A tally's time
-must be in the past by both this host's clock and the median, and before the lease ends of all live members. So a wrong
-clock can only delay collection.
+The lease (`Record.lease_end`) keeps an ephemeral member from being collected. A *tally* counts the token uses before
+some time, and the latest tally is the GC *horizon*. Both use the median of the members' clocks (`clocks.py`). A tally's
+time must be in the past by both this host's clock and the median, and before the lease ends of all live members. So a
+wrong clock can only delay collection.
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
 monotonic seconds, and all others are seconds since 1970.
@@ -97,28 +97,28 @@ class GcDriver:
         own = self._store.roster.members.get(self._own) or self._store.roster.quarantined.get(self._own)
         if own is None or self.is_collected:
             return []
-        ends = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.ends
+        lease_end = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.lease_end
         tally = self._poll_tally(own, offline, now)
-        is_same = ends == own.record.ends and tally is None
-        return [] if is_same else [m.RecordUpkeep(self._store.mesh, ends, tally)]
+        is_same = lease_end == own.record.lease_end and tally is None
+        return [] if is_same else [m.RecordUpkeep(self._store.mesh, lease_end, tally)]
 
     # The lease.
 
     def _renew_lease(self, own: Member, offline: frozenset[NodeKey], now: float) -> int:
         """The lease end that the record should have. Sets `_must_rejoin` if renewing is pointless."""
-        ends, renewed_end = own.record.ends, min(self.likely_time(now) + EPHEMERAL_LEASE_SECONDS, MAX_TIME)
-        if renewed_end < ends + STEP_SECONDS:
+        lease_end, renewed_end = own.record.lease_end, min(self.likely_time(now) + EPHEMERAL_LEASE_SECONDS, MAX_TIME)
+        if renewed_end < lease_end + STEP_SECONDS:
             self._renewal_due_at = None
-            return ends
+            return lease_end
         if self._renewal_due_at is None:
             self._renewal_due_at = now
         waited = now - self._renewal_due_at
         if self._clock_error(now).is_checked or waited >= CLOCK_WAIT_SECONDS:
             return renewed_end
         if waited < CLOCK_WAIT_ALONE_SECONDS or not self._is_alone(own, offline):
-            return ends
+            return lease_end
         self._must_rejoin = self._needs_rejoin(own)
-        return ends if self._must_rejoin else renewed_end
+        return lease_end if self._must_rejoin else renewed_end
 
     def _is_alone(self, own: Member, offline: frozenset[NodeKey]) -> bool:
         members = self._store.roster.members
@@ -130,9 +130,9 @@ class GcDriver:
         leads to new ones. A clock that is past the token's deadline may be wrong, and joining would fail anyway."""
         invite = self._store.chain.issuer(own.certified.joined_with or b"")
         knew_peers = any(key != self._own for key in self._store.roster.members.rings.peers)
-        if not isinstance(invite, InviteCertificate) or not knew_peers or not own.record.ends:
+        if not isinstance(invite, InviteCertificate) or not knew_peers or not own.record.lease_end:
             return False
-        return own.record.ends + RETENTION_SECONDS < self._wall() < invite.deadline
+        return own.record.lease_end + RETENTION_SECONDS < self._wall() < invite.deadline
 
     # Tallies.
 
@@ -150,7 +150,9 @@ class GcDriver:
         if self._check_at is None or now < self._check_at:
             return None
         live = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
-        before = min([latest, *(_round_down_to_step(member.record.ends) for member in live if member.record.ends)])
+        before = min(
+            [latest, *(_round_down_to_step(member.record.lease_end) for member in live if member.record.lease_end)]
+        )
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
         self._check_at = None
         self._last_tally_inputs = inputs if before == latest else None

@@ -75,7 +75,7 @@ class RepairRounds:
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
         is_routine = self._random.random() < INTRODUCTION_FRACTION and not self._exchanges_heartbeats(members, partner)
-        is_lease_over = own is not None and 0 < own.record.ends < wall
+        is_lease_over = own is not None and 0 < own.record.lease_end < wall
         if own is not None and (is_routine or partner in offline or is_lease_over):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a non-member and ignores the messages above.

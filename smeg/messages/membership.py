@@ -81,10 +81,10 @@ class FactsChanged(Struct, frozen=True):
 
 
 class RecordUpkeep(Struct, frozen=True):
-    """New values for the fields `ends` (an ephemeral member's expiry) and `tally` of this node's member record."""
+    """New values for the fields `lease_end` (an ephemeral member's expiry) and `tally` of this node's member record."""
 
     mesh: str
-    ends: int
+    lease_end: int
     tally: bytes | None
     """The packed counts of token uses. None leaves the field unchanged."""
 

@@ -19,7 +19,7 @@ from smeg.model.addressing.host_numbers import HostNumbers
 from smeg.model.devices import device_list, evictions
 from smeg.model.devices.device_list import Listing
 from smeg.model.devices.numbers import device_addresses
-from smeg.model.membership.annex_table import Annexes, AnnexTable, labelled
+from smeg.model.membership.annex_table import Annexes, AnnexTable, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.model.routes.shares import Share, allowed_shares, first_sites, held_range, is_ipv4_wanted, range_holders
 from smeg.model.routes.sites import Sites
@@ -136,8 +136,10 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def validity(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
-        lists = labelled(self.annexes, device_list.LABEL).values()
-        evicting = (annex for node, annex in labelled(self.annexes, evictions.LABEL).items() if node in self.members)
+        lists = annexes_with_label(self.annexes, device_list.LABEL).values()
+        evicting = (
+            annex for node, annex in annexes_with_label(self.annexes, evictions.LABEL).items() if node in self.members
+        )
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
         expiries = [
             *(device.expires for annex in lists for device in device_list.read_body(annex.body)),

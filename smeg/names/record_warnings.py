@@ -13,7 +13,7 @@ from smeg.model.settings.setting_kinds import abridged_list
 
 def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
     """Warn about names like `git.web` and `wiki.home`: external, but probably meant to be in the mesh's zone."""
-    if not record.is_outside:
+    if not record.is_external:
         return
     typed, tld = record.key.removesuffix("."), record.base.rpartition(".")[2]
     if tld in facts.settings.dns_records.labels or any(tld in names_of(each) for each in facts.members.values()):

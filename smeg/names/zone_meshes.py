@@ -145,7 +145,7 @@ class ZoneMeshes:
         for mesh in self.started.values():
             mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
             for key, record in mesh.dns_records.by_key.items():
-                is_in_force = not record.is_outside or (
+                is_in_force = not record.is_external or (
                     self.accepting_mesh(tuple(record.base.split("."))) == mesh.id and self.external.find(record.base)
                 )
                 if record.is_exact and "." in key and is_in_force:

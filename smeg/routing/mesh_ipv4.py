@@ -137,7 +137,7 @@ class MeshIpv4:
     def _accepts(self, network: IPv4Network) -> bool:
         """Whether to route a network. Ranges bypass the import filter, as they cannot shadow the host's networks. A
         real prefix belongs to one of the sites that share it, so it is routed only once all members are known."""
-        return network.subnet_of(self._network) or (self.imports.passes(network) and not self.initial_sync.is_awaited)
+        return network.subnet_of(self._network) or (self.imports.permits(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
         return [*self._unmet_problems, *(problem for _, problem in reversed(self._losses))]

@@ -19,14 +19,14 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
-from smeg.model.membership.annex_table import authors, labelled
+from smeg.model.membership.annex_table import annexes_with_label, authors
 from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import owner_of_id
 from smeg.model.routes import exit_chains
 from smeg.model.routes.advertised_routes import Advertisements
 from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.model.routes.route_policy import MeshPolicy, names_exit
+from smeg.model.routes.route_policy import MeshPolicy, matches_exit
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes
 from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant
@@ -74,9 +74,11 @@ class ReceivedAdvertisements:
         if not policy.exit:
             return policy
         # An exit node that withholds its route because of a loop still publishes its chain.
-        nodes = authors(self.annexes, is_for_routes).union(labelled(self.annexes, exit_chains.LABEL)) - {self._own}
+        nodes = authors(self.annexes, is_for_routes).union(annexes_with_label(self.annexes, exit_chains.LABEL)) - {
+            self._own
+        }
         exits = [each for each in map(self.members.get, nodes) if each is not None and each.certified.grant.exit]
-        matches = [each.key for each in exits if names_exit(policy.exit, node_id(each.key), each.record.name)]
+        matches = [each.key for each in exits if matches_exit(policy.exit, node_id(each.key), each.record.name)]
         if (owner := owner_of_id(self.members.ranks.keys, policy.exit)) is not None:
             matches = [node for node in matches if node == owner]
         if matches:
@@ -90,7 +92,7 @@ class ReceivedAdvertisements:
         """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""
         self.chains = {
             node: exit_chains.chain_of(self.annexes[node])
-            for node in (labelled(self.annexes, exit_chains.LABEL) if is_chained_exit else ())
+            for node in (annexes_with_label(self.annexes, exit_chains.LABEL) if is_chained_exit else ())
             if node != self._own and node in self.members and self.members[node].certified.grant.exit
         }
         self.looping = frozenset(
@@ -179,5 +181,5 @@ def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy,
     return {
         prefix: advertisement
         for prefix, advertisement in advertisements.items()
-        if (is_accepted_exit if prefix == DEFAULT else policy.imports.passes(prefix))
+        if (is_accepted_exit if prefix == DEFAULT else policy.imports.permits(prefix))
     }

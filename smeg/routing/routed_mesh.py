@@ -111,7 +111,7 @@ class RoutedMesh:
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the shared subnets: see `MeshIpv4.update`."""
-        wanted = [share for share in wanted if self.policy.exports.passes(share.network)]
+        wanted = [share for share in wanted if self.policy.exports.permits(share.network)]
         self.ipv4.imports, self.ipv4.configured.address = self.policy.imports, self.policy.ipv4_address
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         if self._device_ipv4:
@@ -186,7 +186,7 @@ class RoutedMesh:
 
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
-        is_exported = prefix == DEFAULT or self.policy.exports.passes(unmapped(prefix))
+        is_exported = prefix == DEFAULT or self.policy.exports.permits(unmapped(prefix))
         return is_exported and granted is not None and may_advertise(granted, prefix)
 
     def admit_advertisement(self, advertisement: Advertisement) -> bool:
@@ -198,7 +198,7 @@ class RoutedMesh:
         if prefix == DEFAULT and not is_originator:
             # A default route from another member is only for this node. Others choose their own exit nodes.
             return False
-        if prefix != DEFAULT and not self.policy.exports.passes(prefix):
+        if prefix != DEFAULT and not self.policy.exports.permits(prefix):
             return False
         granted = self.grant(self._own)
         allowed = advertisement.overlay or (granted is not None and may_advertise(granted, prefix))

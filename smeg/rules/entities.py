@@ -20,7 +20,7 @@ from smeg.model.membership.annex_table import Annexes, authors
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.model.routes.shares import without_ranges
+from smeg.model.routes.shares import member_and_device_networks
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
@@ -146,7 +146,7 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
         ipv4_address, primary = ipv4_by_device.get(address), device.primary_peer or peer
         # Only the device's peer sees the IPv4 address derived from its key. Other members see the address of the peer
         # instead.
-        if device.details is None and (hashed := ipv4.static_client_address(mesh, device.wireguard)) not in taken:
+        if device.details is None and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
             ipv4_address = hashed
         yield Entity(
             Kind.DEVICE,
@@ -256,7 +256,7 @@ def reserved_overlaps(shared: Network, reserved: NetworkIndex[Network]) -> list[
 def without_mapped_subnets(network: Network) -> tuple[Network, ...]:
     """A mesh's network without its mapped subnets, whose hosts a rule for all members must not allow."""
     if isinstance(network, IPv4Network) and network.prefixlen == ipv4.MESH_LENGTH:
-        return without_ranges(network)
+        return member_and_device_networks(network)
     return (network,)
 
 

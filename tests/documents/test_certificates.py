@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.certificates import (
-    EVERYWHERE,
+    ALL_PREFIXES,
     Certificate,
     Grant,
     Role,
@@ -105,12 +105,12 @@ def seal_countersignature(certificate: bytes, by: bytes) -> Document:
     return new_countersignature(fake, by, WALL, secret("nobody"))
 
 
-BROAD = Grant(Role.PEER, EVERYWHERE, True, WALL + 100 * DAY)
+BROAD = Grant(Role.PEER, ALL_PREFIXES, True, WALL + 100 * DAY)
 NARROW = Grant(Role.CLIENT, (), False, WALL + 50 * DAY)
 GRANTS = st.builds(
     Grant,
     st.sampled_from(Role),
-    st.lists(st.sampled_from([network for wide in EVERYWHERE for network in wide.subnets(2)]), max_size=2).map(tuple),
+    st.lists(st.sampled_from([network for wide in ALL_PREFIXES for network in wide.subnets(2)]), max_size=2).map(tuple),
     st.booleans(),
     st.integers(WALL, WALL + 5),
 )

@@ -18,7 +18,7 @@ from smeg.documents.addresses import mesh_id
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation, seal_permanent_eviction
 from smeg.documents.annexes import Annex, read_annex, seal_annex
 from smeg.documents.certificates import (
-    EVERYWHERE,
+    ALL_PREFIXES,
     Certificate,
     FormerKey,
     Grant,
@@ -144,7 +144,7 @@ class MadeMesh:
     def __post_init__(self) -> None:
         self.root, self.admin_seed = secret(f"{self.label}/root"), secret(f"{self.label}/admin")
         self.admin = new_admin(
-            self.root, node_key(self.admin_seed), 1, Grant(Role.PEER, EVERYWHERE, True, WALL + 3000 * DAY)
+            self.root, node_key(self.admin_seed), 1, Grant(Role.PEER, ALL_PREFIXES, True, WALL + 3000 * DAY)
         )
 
     @cached_property
@@ -155,7 +155,7 @@ class MadeMesh:
         """The same mesh with another admin, which the root key has appointed."""
         made = MadeMesh(self.label, self.persons)
         made.admin_seed = secret(f"{self.label}/{label}")
-        allowed = Grant(Role.PEER, EVERYWHERE, True, WALL + 3000 * DAY)
+        allowed = Grant(Role.PEER, ALL_PREFIXES, True, WALL + 3000 * DAY)
         made.admin = new_admin(made.root, node_key(made.admin_seed), serial, allowed)
         return made
 

@@ -20,7 +20,7 @@ OWN, PEER, SHARER = map(MESH.founder, ("own", "peer", "sharer"))
 OLD = Device("old", b"o" * 32, NEVER)
 PHONE = Device("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32))
 PREFIX = host_prefix(overlay_address(MESH.id, PHONE.wireguard))
-ADDRESS = ipv4.mapped(IPv4Network(ipv4.static_client_address(MESH.id, OLD.wireguard)))
+ADDRESS = ipv4.mapped(IPv4Network(ipv4.exported_device_address(MESH.id, OLD.wireguard)))
 
 
 def test_neither_an_old_file_nor_a_share_gets_the_address_of_a_device() -> None:

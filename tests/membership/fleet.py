@@ -113,7 +113,7 @@ class Fleet:
 
     def resume_job(self, job: Node, at: Peer) -> None:
         self.living[job.key] = job, at
-        record = job.record(self.wall - WALL, OwnRecord(job.label, ends=self.wall + EPHEMERAL_LEASE_SECONDS))
+        record = job.record(self.wall - WALL, OwnRecord(job.label, lease_end=self.wall + EPHEMERAL_LEASE_SECONDS))
         at.receive([*job.certificates, record.raw])
 
     def end_job(self, job: Node, leaves: bool = False) -> None:
@@ -127,7 +127,7 @@ class Fleet:
             self.now += STEP
             for job, peer in list(self.living.values()):
                 record = peer.store.replica.records.get(job.key)
-                if record is None or record.ends < self.wall + 18 * HOUR:
+                if record is None or record.lease_end < self.wall + 18 * HOUR:
                     self.resume_job(job, peer)
             for peer in self.peers:
                 near = {other.node.key for other in self.peers if other.side == peer.side}

@@ -128,7 +128,7 @@ def test_nothing_is_dropped_while_an_older_release_is_a_member() -> None:
     assert not peer.knows(job)
 
     peer.receive([old.record(3, OwnRecord("old", protocol=Since.EPHEMERAL - 1)).raw])
-    peer.receive([*job.certificates, job.record(1, OwnRecord("job", ends=fleet.wall - 2 * DAY)).raw])
+    peer.receive([*job.certificates, job.record(1, OwnRecord("job", lease_end=fleet.wall - 2 * DAY)).raw])
     assert peer.knows(job), "after a downgrade, the replicas can still become equal"
     assert peer.uses(fleet.token) == 1
 
@@ -249,7 +249,7 @@ def test_ephemeral_members_are_in_the_history_but_not_in_its_signed_lists() -> N
 def test_a_record_with_a_malformed_end_or_tally_is_valid_as_in_older_releases(junk: object) -> None:
     node = Fleet(1, peers=1).peers[0].node
     record = record_of(node.record(1, OwnRecord("node", extra={"ends": [junk], "tally": junk})))
-    assert (record.ends, read_tally(record.tally)) == (0, None)
+    assert (record.lease_end, read_tally(record.tally)) == (0, None)
 
 
 def test_a_full_tally_fits_into_a_record_and_is_left_out_of_a_full_one() -> None:
@@ -297,7 +297,9 @@ def test_replicas_become_equal_and_quiet_and_count_every_use(seed: int) -> None:
     for peer in fleet.peers:
         assert peer.uses(fleet.token) == len(fleet.jobs)
         assert fleet.living.keys() <= peer.store.roster.members.keys()
-        assert not peer.knows(fleet.jobs[0]) or peer.store.replica.records[fleet.jobs[0].key].ends > fleet.wall - DAY
+        assert (
+            not peer.knows(fleet.jobs[0]) or peer.store.replica.records[fleet.jobs[0].key].lease_end > fleet.wall - DAY
+        )
         assert sorted(peer.disk.values()) == sorted(peer.store.documents())
     for job, _ in list(fleet.living.values()):
         fleet.end_job(job)

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.addresses import mesh_id, overlay_prefix
-from smeg.documents.certificates import EVERYWHERE, Grant, Role
+from smeg.documents.certificates import ALL_PREFIXES, Grant, Role
 from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.errors import RemoteError
 from smeg.model.routes.advertised_routes import (
@@ -46,7 +46,7 @@ def grant(*prefixes: IPv6Network, exit_allowed: bool = False) -> Grant:
 def allowed(mesh: str, node: NodeKey) -> Grant | None:
     """Bridge n is in meshes n and n + 1, and no other node is in any mesh."""
     number = [node_key(seed) for seed in SEEDS].index(node)
-    return grant(*EVERYWHERE) if mesh in MESHES[number : number + 2] else None
+    return grant(*ALL_PREFIXES) if mesh in MESHES[number : number + 2] else None
 
 
 def chain(length: int, prefix: IPv6Network | None = None) -> AdvertisedRoute:
@@ -136,7 +136,7 @@ def test_nobody_offers_more_than_its_certificate_allows() -> None:
 
 def test_the_default_route_is_allowed_by_name_alone() -> None:
     with pytest.raises(RemoteError, match="is not within what"):
-        advertised(DEFAULT, grant(*EVERYWHERE))
+        advertised(DEFAULT, grant(*ALL_PREFIXES))
     advertised(DEFAULT, grant(exit_allowed=True))
 
 

@@ -11,7 +11,7 @@ import pytest
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model.addressing.ipv4 import derived_network, last_quarter, static_client_address
+from smeg.model.addressing.ipv4 import derived_network, exported_device_address, last_quarter
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device
 from smeg.model.devices.numbers import assignable_numbers, choose_address, device_addresses, why_without_ipv4
@@ -50,7 +50,7 @@ def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_file
     addresses = set(holders(*listed).values())
     assert len(addresses) == len(listed)
     assert all(each in last_quarter(NETWORK) for each in addresses)
-    assert addresses.isdisjoint(static_client_address(MESH, each.wireguard) for each in old)
+    assert addresses.isdisjoint(exported_device_address(MESH, each.wireguard) for each in old)
 
 
 def test_a_peer_of_a_large_mesh_takes_a_number_that_others_could_give_but_none_that_is_taken() -> None:

@@ -10,7 +10,7 @@ from smeg.documents.annexes import Annex
 from smeg.gossip_versions import Since
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.addressing.host_numbers import HostNumbers
-from smeg.model.membership.annex_table import AnnexTable, authors, labelled
+from smeg.model.membership.annex_table import AnnexTable, annexes_with_label, authors
 from smeg.replacing import replace
 from tests.actors.device_bench import members
 
@@ -36,5 +36,5 @@ def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
             # Threads may continue from any earlier snapshot.
             earlier.append(random.choice(earlier[-3:]).after(present, annexes))
             assert dict(earlier[-1].kept) == ipv4.resolve_numbers(ipv4.published_numbers(annexes), present, annexes)
-            assert dict(labelled(annexes, ipv4.LABEL)) == labelled(dict(annexes), ipv4.LABEL)
+            assert dict(annexes_with_label(annexes, ipv4.LABEL)) == annexes_with_label(dict(annexes), ipv4.LABEL)
             assert authors(annexes, seniority.LABEL.__eq__) == authors(dict(annexes), seniority.LABEL.__eq__)

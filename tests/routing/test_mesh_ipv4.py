@@ -153,7 +153,7 @@ def test_a_member_can_decline_shared_networks_and_keeps_the_ranges_in_the_mesh(
 
 
 def test_rules_for_ipv4_say_nothing_about_ipv6() -> None:
-    assert filtering("importRoutes", "192.168.2.0/24", "!0.0.0.0/0").imports.passes(IPv6Network("2001:db8::/32"))
+    assert filtering("importRoutes", "192.168.2.0/24", "!0.0.0.0/0").imports.permits(IPv6Network("2001:db8::/32"))
 
 
 def test_a_network_is_not_shared_in_a_mesh_to_which_it_is_not_exported() -> None:

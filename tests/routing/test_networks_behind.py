@@ -193,8 +193,8 @@ def test_a_filtered_prefix_is_neither_imported_nor_exported() -> None:
 @QUICK
 @given(st.lists(st.tuples(st.integers(0, 8), st.booleans()), max_size=4), st.integers(8, 16))
 def test_the_first_rule_that_holds_a_prefix_decides(drawn: list[tuple[int, bool]], length: int) -> None:
-    texts = [f"{'' if passes else '!'}{IPv6Network((0x2000 << 112, bits))}" for bits, passes in drawn if bits >= 4]
+    texts = [f"{'' if permits else '!'}{IPv6Network((0x2000 << 112, bits))}" for bits, permits in drawn if bits >= 4]
     prefix = IPv6Network((0x2000 << 112, length))
     held = [not text.startswith("!") for text in texts if prefix.subnet_of(IPv6Network(text.removeprefix("!")))]
     expected = held[0] if held else all(text.startswith("!") for text in texts)
-    assert rules(texts).passes(prefix) is expected
+    assert rules(texts).permits(prefix) is expected

@@ -8,7 +8,7 @@ from smeg.answers.shared.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
 from smeg.model.devices import handshake_reports
 from smeg.model.devices.device_list import LABEL, Device, published_devices
-from smeg.model.membership.annex_table import Annexes, labelled
+from smeg.model.membership.annex_table import Annexes, annexes_with_label
 
 
 def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str]]:
@@ -16,8 +16,10 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
     old = view.facts.annexes
     if new is old:
         return
-    has_new_handshakes = labelled(old, handshake_reports.LABEL) is not labelled(new, handshake_reports.LABEL)
-    for peer in sorted({*labelled(old, LABEL), *labelled(new, LABEL)}):
+    has_new_handshakes = annexes_with_label(old, handshake_reports.LABEL) is not annexes_with_label(
+        new, handshake_reports.LABEL
+    )
+    for peer in sorted({*annexes_with_label(old, LABEL), *annexes_with_label(new, LABEL)}):
         if peer not in view.table or (old.get(peer) is new.get(peer) and not has_new_handshakes):
             continue
         before, after = _devices_by_name(old, peer), _devices_by_name(new, peer)

@@ -114,7 +114,7 @@ class NamesReport:
         zone_result = _combine_results([_domain_result(report, self._zone) for report in self._services.values()])
         if zone_result in _LOOKUP_FAILURES:
             missed[zone_result] = []
-            records = [record for record in records if record.is_outside]  # The zone's note covers the others.
+            records = [record for record in records if record.is_external]  # The zone's note covers the others.
         for record in records:
             if (result := self._lookup_result(record)) is not None:
                 missed.setdefault(result, []).append(full_name(record.key, self._zone))
@@ -144,9 +144,9 @@ class NamesReport:
     def _state(self, record: DnsRecord) -> NameState:
         if not any(self._exists(each.host) for each in record.servers):
             return "no-target"
-        if record.is_outside and self._external_domains.mesh_of(record.base) != self._view.id:
+        if record.is_external and self._external_domains.mesh_of(record.base) != self._view.id:
             return "not-accepted"
-        if record.is_outside and record.is_exact and self._external_domains.is_endpoint(record.base):
+        if record.is_external and record.is_exact and self._external_domains.is_endpoint(record.base):
             return "endpoint"
         if not self._services:
             return "not-served"
@@ -167,7 +167,7 @@ class NamesReport:
         for source, report in self._services.items():
             if source == "dns" or self._fits_hosts_file(record):
                 is_in_force = report is not None and (self._view.id, record) in report.given
-                domain = record.base if source == "dns" and record.is_outside else self._zone
+                domain = record.base if source == "dns" and record.is_external else self._zone
                 results.append(_domain_result(report, domain) if is_in_force else None)
         return _combine_results(results)
 

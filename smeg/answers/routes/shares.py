@@ -34,7 +34,7 @@ def share_list(
             "prefix": str(overlay_prefix(view.id)),
             "ipv4_network": str(view.facts.network),
             "may_share": _may_share(view, own, wanted),
-            "exported": not wanted or policy.of(view.id, view.name).exports.passes(wanted[0]),
+            "exported": not wanted or policy.of(view.id, view.name).exports.permits(wanted[0]),
             "ipv4_for_all": view.facts.settings.ipv4.for_all or policy.ipv4_for_all,
             "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
         }
@@ -75,7 +75,7 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
                 "translated": share.translated,
                 "used": (share.network, key) in used or (mapped, key) in used,
                 "both_ways": share.both_ways,
-                "declined": key != own and not imports.passes(share.network),
+                "declined": key != own and not imports.permits(share.network),
             }
         for prefix in ipv6_shares(view, key):
             yield {
@@ -86,7 +86,7 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
                 "translated": False,
                 "used": (prefix, key) in used,
                 "both_ways": key == own and prefix in policy.both_ways,
-                "declined": key != own and not imports.passes(prefix),
+                "declined": key != own and not imports.permits(prefix),
             }
 
 

@@ -98,6 +98,6 @@ def _relevant_routes(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Itera
         if each.prefix == DEFAULT:
             is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node), view.record_name(each.node))
         else:
-            is_wanted = settings.imports.passes(unmapped(each.prefix))
+            is_wanted = settings.imports.permits(unmapped(each.prefix))
         if is_wanted or each.node == own:
             yield each

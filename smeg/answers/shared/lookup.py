@@ -109,7 +109,7 @@ class Lookup(Struct, frozen=True):
                     yield RecordMatch(view, record)
 
     def _is_accepted(self, match: RecordMatch) -> bool:
-        return not match.record.is_outside or self.external_domains.mesh_of(match.record.base) == match.view.id
+        return not match.record.is_external or self.external_domains.mesh_of(match.record.base) == match.view.id
 
     def _is_overridden(self, match: RecordMatch, text: str) -> bool:
         """Whether a member or a device takes precedence. A record never shadows the members of another mesh."""

@@ -42,7 +42,7 @@ def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
     view = router.view
     if router.is_dead:
         return pruned_reason(view, router.node)
-    if not routes.forecast.policy.of(view.id, view.name).imports.passes(router.prefix_with(to)):
+    if not routes.forecast.policy.of(view.id, view.name).imports.permits(router.prefix_with(to)):
         return "importRoutes of this node declines it"
     return "there is no usable route to it now"
 

@@ -29,7 +29,7 @@ from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
-from smeg.documents.certificates import EVERYWHERE, AdminCertificate, Grant, Role, new_admin
+from smeg.documents.certificates import ALL_PREFIXES, AdminCertificate, Grant, Role, new_admin
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
@@ -78,7 +78,7 @@ def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedA
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
     revoked = [each.serial for each, old in changes if isinstance(old, AdminCertificate) and old.key == target.key]
     serial = max(context.wall(), max(revoked, default=0) + 1)
-    grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + ADMIN_CERTIFICATE_LIFETIME)
+    grant = Grant(Role.PEER, ALL_PREFIXES, True, context.wall() + ADMIN_CERTIFICATE_LIFETIME)
     return Change(documents=_certify(context, target.key, serial, grant, at=0), response=response)
 
 

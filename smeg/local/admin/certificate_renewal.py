@@ -30,7 +30,7 @@ from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.local.admin.admins import renew_admins
 from smeg.local.context import Behaviour, MeshContext
-from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.membership.key_rotation import LABEL as KEY_REQUEST
 from smeg.model.membership.key_rotation import KeyRequest, read_request
 from smeg.replacing import replace
@@ -104,7 +104,7 @@ class CertificateRenewer(Behaviour):
     def update(self, message: Message, now: float) -> None:
         match message:
             case m.FactsChanged():
-                requests = labelled(message.facts.annexes, KEY_REQUEST).values()
+                requests = annexes_with_label(message.facts.annexes, KEY_REQUEST).values()
                 bodies = {request.node: request.body for request in requests if request.body}
                 if bodies != self._key_requests:
                     self._key_requests = bodies

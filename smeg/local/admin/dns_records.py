@@ -57,9 +57,9 @@ class DnsRecordCommands:
     def add(self, arguments: AddRecordRequest) -> Change[ChangedName]:
         self._context.authority.require_admin()
         record = self._finder(arguments).name(self._parse_key(arguments["name"]), arguments["target"])
-        if record.is_outside and record.is_exact and "." not in record.base:
+        if record.is_external and record.is_exact and "." not in record.base:
             raise LocalError("bad-argument", f"{record.key} is a top-level domain", "leave out the dot")
-        if record.is_outside and record.is_exact and record.base in endpoint_names([self._directory.members]):
+        if record.is_external and record.is_exact and record.base in endpoint_names([self._directory.members]):
             message = f"{record.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
         change = self._put_record(record, arguments)
@@ -117,7 +117,7 @@ class DnsRecordCommands:
 
     def _put_record(self, record: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
         current = self._directory.facts.settings.dns_records.by_key
-        if record.is_outside and (record.base == self._zone or closest(record.base, self._mesh_zones)):
+        if record.is_external and (record.base == self._zone or closest(record.base, self._mesh_zones)):
             raise LocalError("bad-argument", f"{record.base} is reserved for the zones of meshes", "use another domain")
         if record.key not in current:
             self._check_is_unused(record.key)
@@ -147,7 +147,7 @@ class DnsRecordCommands:
         before = merged.writes.get(key)
         response = ChangedName(
             name=self._full_name(key),
-            domain=record.base if record is not None and record.is_outside else None,
+            domain=record.base if record is not None and record.is_external else None,
             refused=[],
             servers=[],
             warnings=[],

@@ -43,7 +43,7 @@ from smeg.local.devices.device_files import prepare_config, with_config_file
 from smeg.local.devices.device_identity import change_tags, with_address
 from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
-from smeg.model.addressing.ipv4 import static_client_address
+from smeg.model.addressing.ipv4 import exported_device_address
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import (
     LABEL,
@@ -156,7 +156,7 @@ class DeviceCommands:
         response: AddedDevice = {
             "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),
-            "ipv4": str(address_in_file(added) or static_client_address(mesh, added.wireguard)),
+            "ipv4": str(address_in_file(added) or exported_device_address(mesh, added.wireguard)),
             "prefix": str(overlay_prefix(mesh)),
             "expires": added.expires,
             "endpoints": [str(endpoint) for endpoint in publisher.record.wireguard],

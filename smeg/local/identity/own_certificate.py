@@ -25,7 +25,7 @@ from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.identity.key_rotation import KeyRotation
 from smeg.local.persisted_state import verify_admission
-from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.annex_table import annexes_with_label
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -112,7 +112,7 @@ class OwnCertificate(Behaviour):
         """The valid certificates for this node's key that current admins offer."""
         admins = {admin.document.hash: admin for admin in self._directory.admins}
         own_key = base64(self._directory.own).encode()
-        bodies = (annex.body for annex in labelled(self._directory.facts.annexes, LABEL).values())
+        bodies = (annex.body for annex in annexes_with_label(self._directory.facts.annexes, LABEL).values())
         for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
             with suppress(RemoteError):
                 certificate = self._verifier.read(raw)

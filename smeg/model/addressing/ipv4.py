@@ -97,7 +97,7 @@ def last_quarter(network: IPv4Network) -> IPv4Network:
     return list(network.subnets(2))[-1]
 
 
-def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
+def exported_device_address(mesh: str, wireguard: bytes) -> IPv4Address:
     drawn = int.from_bytes(blake2b(wireguard, digest_size=4, person=b"smeg-ipv4-phone").digest(), "big")
     return exported_device_network(mesh)[1 + drawn % _DEVICE_ADDRESSES]
 

@@ -30,7 +30,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileOptions
 from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.proofs import is_proven
-from smeg.model.membership.annex_table import Annexes, labelled
+from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
@@ -142,7 +142,7 @@ def by_address(
 def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[Listing]]:
     """The devices that peers list and that have not expired, by their keys. Peers with lower keys come first."""
     found: dict[bytes, list[Listing]] = {}
-    for node in sorted(labelled(annexes, LABEL)):
+    for node in sorted(annexes_with_label(annexes, LABEL)):
         member = members.get(node)
         if member is None or member.role is not Role.PEER:
             continue
@@ -196,7 +196,7 @@ def published_devices(node_annexes: Mapping[str, Annex]) -> tuple[Device, ...]:
 
 def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[Device]:
     """The devices that any node has published, valid or not."""
-    return [device for node in labelled(annexes, LABEL) for device in published_devices(annexes[node])]
+    return [device for node in annexes_with_label(annexes, LABEL) for device in published_devices(annexes[node])]
 
 
 def _with_details(device: Device, annexes: Mapping[str, Annex]) -> Device:

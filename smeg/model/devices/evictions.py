@@ -25,7 +25,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, base64, from_base64,
 from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.documents.signing import parse
 from smeg.errors import RemoteError
-from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.annex_table import annexes_with_label
 
 LABEL = "static-evicted"
 """The label of the annex."""
@@ -85,7 +85,7 @@ def evicted_by_annexes(
 ) -> frozenset[bytes]:
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
     evicted: set[bytes] = set()
-    for node, annex in labelled(annexes, LABEL).items():
+    for node, annex in annexes_with_label(annexes, LABEL).items():
         if node in members:
             keys, expires = read_evictions(mesh, annex.body)
             if expires > wall:

@@ -20,11 +20,11 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model.addressing.ipv4 import static_client_address
+from smeg.model.addressing.ipv4 import exported_device_address
 from smeg.model.devices import details as device_details
 from smeg.model.devices import device_list
 from smeg.model.devices.device_list import Device
-from smeg.model.membership.annex_table import Annexes, labelled
+from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
 
 _FIRST_NUMBER, _LAST_NUMBER = 0xC001, 0xFFFE
@@ -79,7 +79,7 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
     return any(
         (details := device_details.read_body(annex.body)) is not None
         and _parse_device_address(details.ipv4) is not None
-        for node in labelled(annexes, device_list.LABEL)
+        for node in annexes_with_label(annexes, device_list.LABEL)
         if node in members and members[node].role is Role.PEER
         for label, annex in annexes[node].items()
         if label.startswith(device_details.LABEL_PREFIX)
@@ -103,7 +103,7 @@ def choose_address(
 ) -> IPv4Address:
     """Allocate the address for a new device of `peer`. `others` are all devices so far. The choice is random, so that
     the address of a removed device is rarely reused. Raises `LocalError`."""
-    used = (address_in_file(each) or static_client_address(mesh, each.wireguard) for each in others)
+    used = (address_in_file(each) or exported_device_address(mesh, each.wireguard) for each in others)
     free = assignable_numbers(peer) - {int(address) & _HOST_MASK for address in used}
     if not free:
         message = "this peer has no IPv4 address left for devices"

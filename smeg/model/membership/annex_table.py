@@ -40,7 +40,7 @@ class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
         return result
 
 
-def labelled(annexes: Annexes, label: str) -> Mapping[NodeKey, Annex]:
+def annexes_with_label(annexes: Annexes, label: str) -> Mapping[NodeKey, Annex]:
     """The annexes with this label, by node."""
     if isinstance(annexes, AnnexTable):
         return annexes.by_label.get(label, Map())

@@ -17,13 +17,13 @@ from smeg.model.routes.shares import Share
 
 @dataclass(frozen=True, slots=True)
 class PrefixRule:
-    """Permits (`passes`) or denies all prefixes within `prefix`."""
+    """Permits (`permits`) or denies all prefixes within `prefix`."""
 
     prefix: IPv4Network | IPv6Network
-    passes: bool
+    permits: bool
 
     def __str__(self) -> str:
-        return f"{'' if self.passes else '!'}{self.prefix}"
+        return f"{'' if self.permits else '!'}{self.prefix}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,11 +33,11 @@ class PrefixFilter:
 
     rules: tuple[PrefixRule, ...] = ()
 
-    def passes(self, prefix: IPv4Network | IPv6Network) -> bool:
+    def permits(self, prefix: IPv4Network | IPv6Network) -> bool:
         rules = [rule for rule in self.rules if rule.prefix.version == prefix.version]
         containing = (rule for rule in rules if rule.prefix.prefixlen <= prefix.prefixlen)
-        verdict = next((rule.passes for rule in containing if prefix.network_address in rule.prefix), None)
-        return not any(rule.passes for rule in rules) if verdict is None else verdict
+        verdict = next((rule.permits for rule in containing if prefix.network_address in rule.prefix), None)
+        return not any(rule.permits for rule in rules) if verdict is None else verdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,16 +49,16 @@ class MeshPolicy:
     imports: PrefixFilter = PrefixFilter()
     exports: PrefixFilter = PrefixFilter()
     exit: str = ""
-    """The only node whose default route is used: see `names_exit`. Empty for any."""
+    """The only node whose default route is used: see `matches_exit`. Empty for any."""
     ipv4_address: IPv4Address | None = None
     """The address that the user has chosen for this node. Only its last two octets count."""
 
     def accepts_exit(self, node: str, name: str = "") -> bool:
         """Whether this node is configured to use the exit with this id and name."""
-        return self.accept_defaults and (not self.exit or names_exit(self.exit, node, name))
+        return self.accept_defaults and (not self.exit or matches_exit(self.exit, node, name))
 
 
-def names_exit(text: str, node: str, name: str) -> bool:
+def matches_exit(text: str, node: str, name: str) -> bool:
     """Whether `text` is the node's name, its id `node`, or the id prefix that `smeg-cli members` shows."""
     if len(text) == len(node):
         # A member must not take the place of an exit by using its id as a name.

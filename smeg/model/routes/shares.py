@@ -28,7 +28,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices.numbers import has_numbered_devices
-from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
@@ -153,7 +153,7 @@ def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Anne
     has published the annex. An empty list there only asks for IPv4."""
     if has_numbered_devices(members, annexes):
         return True
-    authors = (members.get(node) for node, annex in labelled(annexes, LABEL).items() if annex.body)
+    authors = (members.get(node) for node, annex in annexes_with_label(annexes, LABEL).items() if annex.body)
     return any(may_ask_for_ipv4(member.certified.grant) for member in authors if member is not None)
 
 
@@ -167,7 +167,7 @@ def allowed_shares(
 ) -> dict[NodeKey, tuple[Share, ...]]:
     """The subnets that each member shares, as far as its certificate allows them."""
     found: dict[NodeKey, tuple[Share, ...]] = {}
-    for node in sorted(node for node in labelled(annexes, LABEL) if node in members):
+    for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
         allowed = tuple(each for each in read_body(annexes[node][LABEL].body) if may_share(grant, each))
         if allowed and seniority.LABEL in annexes[node] and seniority.is_supported(members):
@@ -235,7 +235,7 @@ def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
     return IPv4Network((start + (int(share.network.network_address) & 0xFF), share.network.prefixlen))
 
 
-def without_ranges(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Network]:
+def member_and_device_networks(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Network]:
     """The parts of a mesh's network that have the addresses of members, and of devices."""
     members, upper = mesh.subnets()
     return members, list(upper.subnets())[-1]

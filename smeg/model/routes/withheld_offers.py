@@ -17,7 +17,7 @@ from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
-from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.text_decoding import short_line
@@ -58,7 +58,7 @@ def _sanitised(reason: str) -> str:
 def withheld_offers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, Withheld]:
     """The offers that each member withholds, as far as its certificate allows them."""
     found: dict[NodeKey, Withheld] = {}
-    for node in sorted(node for node in labelled(annexes, LABEL) if node in members):
+    for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
         grant, listed = members.table[node].certified.grant, read_body(annexes[node][LABEL].body)
         if allowed := {prefix: reason for prefix, reason in listed.items() if may_advertise(grant, prefix)}:
             found[node] = allowed

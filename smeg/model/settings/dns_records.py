@@ -71,7 +71,7 @@ class DnsRecord(Struct, frozen=True):
         return (first,) if second is None else (first, second)
 
     @property
-    def is_outside(self) -> bool:
+    def is_external(self) -> bool:
         return self.key.endswith(".")
 
     @property
@@ -96,7 +96,7 @@ class DnsRecords:
 
     @cached_property
     def outside(self) -> list[DnsRecord]:
-        return [each for each in self.by_key.values() if each.is_outside]
+        return [each for each in self.by_key.values() if each.is_external]
 
     @cached_property
     def parents(self) -> frozenset[str]:
