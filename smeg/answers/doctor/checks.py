@@ -19,7 +19,7 @@ from smeg.problems.host import NO_FORWARDING
 from smeg.problems.interfaces import NO_BACKEND, no_ipv6_problem
 from smeg.public_addresses import is_public
 
-__all__ = ["CHECKS", "WIREGUARD_OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
+__all__ = ["CHECKS", "WIREGUARD_OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "check_host"]
 
 WIREGUARD_OVERHEAD = 80
 """The bytes that WireGuard adds to a packet over IPv6: 40 for IPv6, 8 for UDP and 32 of its own. Over IPv4 it is 60."""
