@@ -242,9 +242,8 @@ class DnsActor(Actor):
             labels = (record.key for _, record in self._served_records if "." not in record.key and self._is_registered)
             self._undecided = self._decision.undecided(labels)
             if self._check is not None:
-                self._check.set_probes(
-                    self._probes() if self._servers and not self._avoids_resolved else {}, schedule.now
-                )
+                probes = self._probes() if self._servers and not self._avoids_resolved else {}
+                self._check.set_probes(probes, schedule.now)
         if self._check is not None:
             self._check.act(schedule)
         results = None if self._check is None else dict(self._check.results)

@@ -147,9 +147,8 @@ class Meshes(dict[str, MeshEntry]):
             self._problems.clear_ended_meshes()
         entry.progress, entry.token, entry.is_ephemeral = MeshProgress.STARTED, None, started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
-        return entry.answer_requests(
-            JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
-        )
+        response = JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
+        return entry.answer_requests(response)
 
     # Restarting.
 

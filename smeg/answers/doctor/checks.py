@@ -63,9 +63,8 @@ def _check_privileges(facts: Facts, config: Config) -> Iterable[Finding]:
     else:
         capabilities = ", ".join(privileges["capabilities"]) or "no network capabilities"
         helper = ", and has a root helper" if privileges["helper"] else ""
-        yield Finding(
-            "rights", State.GOOD, f"smeg-node runs as the user {privileges['user']} with {capabilities}{helper}"
-        )
+        message = f"smeg-node runs as the user {privileges['user']} with {capabilities}{helper}"
+        yield Finding("rights", State.GOOD, message)
 
 
 def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:

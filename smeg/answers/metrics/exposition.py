@@ -49,7 +49,8 @@ Samples: TypeAlias = "float | Histogram | Mapping[str, Samples] | None"
 def format_family(family: Family, samples: Samples) -> str:
     """The text for one metric. Empty if it has no sample."""
     lines = list(_sample_lines(family, samples, ()))
-    head = [f"# HELP {family.name} {_escape_help(family.meaning)}", f"# TYPE {family.name} {family.kind}"]
+    help_text = family.meaning.replace("\\", r"\\").replace("\n", r"\n")
+    head = [f"# HELP {family.name} {help_text}", f"# TYPE {family.name} {family.kind}"]
     return "\n".join([*head, *lines, ""]) if lines else ""
 
 
@@ -75,7 +76,3 @@ def _histogram_lines(name: str, histogram: Histogram, labels: list[tuple[str, st
 def _label_set(labels: Iterable[tuple[str, str]]) -> str:
     inside = ",".join(f'{name}="{value.translate(_LABEL_ESCAPES)}"' for name, value in labels)
     return f"{{{inside}}}" if inside else ""
-
-
-def _escape_help(text: str) -> str:
-    return text.replace("\\", r"\\").replace("\n", r"\n")

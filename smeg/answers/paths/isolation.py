@@ -85,9 +85,8 @@ def isolation_note(view: MeshView) -> Problem:
 def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
     """Append the message of `no-peer` to `no-default-route`, because `status` shows only the latter."""
     attempts = "".join(f"; {each.message}" for each in found if each.code == NO_PEER.code)
-    return [
-        replace(each, message=each.message + attempts) if each.code == NO_DEFAULT_ROUTE.code else each for each in found
-    ]
+    code = NO_DEFAULT_ROUTE.code
+    return [replace(each, message=each.message + attempts) if each.code == code else each for each in found]
 
 
 def _lost_addresses(view: MeshView, own: Member) -> list[str]:
