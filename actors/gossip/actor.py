@@ -339,7 +339,7 @@ class GossipActor(Actor):
             out.append(self._counters())
         if self._has_backlog():
             schedule.wake_at(now)
-        return [*out, *self._tunnels.poll(schedule), *self._links.rtts.changes()]
+        return [*out, *self._tunnels.poll(schedule), *self._links.rtts.take_reports()]
 
     def _counters(self) -> m.GossipCounted:
         counts = Counter(self.transport.counters())
@@ -365,9 +365,9 @@ class GossipActor(Actor):
                     out += self._addresses.take_changes()
                     self._addresses.dial_tie_breaker(self.outbox, now)
                 case InboundOpened(curve, rtt):
-                    self._links.rtts.measured(curve, rtt)
+                    self._links.rtts.record(curve, rtt)
                 case TcpConnected(curve, rtt):
-                    self._links.rtts.measured(curve, rtt)
+                    self._links.rtts.record(curve, rtt)
                     self.outbox.hold_until(curve, now + self._limits.handshake_timeout(rtt, handshake_done=True))
                     members = {mesh for mesh, _ in self._address_book.members_with(curve)}
                     joining = (mesh for mesh in self._address_book.meshes_of(curve) if mesh not in members)

@@ -57,7 +57,7 @@ class LinkStatus:
         if self.has_traffic and now >= self._measure_at:
             self.has_traffic, self._measure_at = False, now + MEASURE_EVERY
             for curve, rtt in transport.rtts().items():
-                self.rtts.measured(curve, rtt)
+                self.rtts.record(curve, rtt)
 
     def connected(self, curve: bytes, endpoint: Endpoint) -> Iterator[Message]:
         """Report the connection, and the host that has answered. WireGuard tries that host first."""

@@ -137,10 +137,10 @@ class SimulatedGossip(Actor):
                 self._routes.clear()
                 self._senders.clear()
                 self._rtts.members_changed()
-                return self._rtts.changes()
+                return self._rtts.take_reports()
             case RttMeasured(curve, rtt):
-                self._rtts.measured(curve, rtt)
-                return self._rtts.changes()
+                self._rtts.record(curve, rtt)
+                return self._rtts.take_reports()
             case m.MeshStopped():
                 self._address_book.mesh_stopped(message.mesh)
                 self._routes.clear()

@@ -123,7 +123,6 @@ class ForwardingPlan(Struct, frozen=True):
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def persistent_sysctls(self) -> frozenset[str]:
-        """The sysctls that stay set when the daemon stops."""
         return frozenset(dict(self._global_ipv6_sysctls()) if self._is_ipv6_router else ())
 
     def _forwarding(self, family: int) -> Iterator[tuple[str, str]]:

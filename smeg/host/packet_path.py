@@ -14,7 +14,7 @@
 `layout.py` defines the sets. `@near`: local destinations, which bypass the exit node. `@offered`: the subnets that this
 host routes for members; `@invited`: those of them that may initiate connections. `@shared`: other members' subnets.
 `@opened`: interfaces on which only smegmesh enabled forwarding. `@inside`: LANs for which this host is the gateway.
-Devices are plain WireGuard clients, such as phones.
+`@own`: this host's mesh addresses. `@local`: its links. `@devices`: plain WireGuard clients, such as phones.
 
 `forwarding.py` has the sysctls, `plan.py` the IPv4 routes, and `smeg/edges/wireguard/routes.py` the IPv6 routes.
 `smeg/edges/wireguard/relay_offload.py` relays encrypted packets for other members before step 1.
@@ -118,7 +118,7 @@ def _guard_addresses(layout: Layout) -> Chains:
 
 
 def _remember_requests(layout: Layout) -> Chains:
-    # A machine in a shared subnet may connect through the mesh, or through the host's own networks.
+    """Mark each connection with the way its request came, through a mesh or directly, so that replies follow it."""
     rules = [
         f"saddr @shared {_FROM_MESH} {_REQUEST} ct mark set {_EXIT}",
         f"saddr @shared {_FROM_OUTSIDE} {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
@@ -237,7 +237,7 @@ def _mark_own(layout: Layout) -> Chains:
 
 
 def _filter(layout: Layout) -> Chains:
-    # This chain marks the forwarded packets that were routed towards the exit node.
+    """Decide what may be forwarded. The first chain marks the packets that were routed towards the exit node."""
     rules = [
         f"{_FROM_MESH} oifname != {MESHES} {_REPLY} {_GO_DIRECT}",
         f"{_FROM_MESH} oifname != {MESHES} ct status dnat {_GO_DIRECT}",

@@ -1,7 +1,6 @@
 """Compiles each mesh's access rules (ACL) into an nftables table. A sans-I/O state machine (`smeg.core`).
 
-1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, as does their rollback when a
-   trial (commit-confirmed) expires.
+1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, and so does a rollback.
 2. `rules_of` unpacks the setting: the YAML text, and the id that each name had when it was signed.
 3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
    which local ports. This is repeated when members or annexes change.

@@ -129,13 +129,9 @@ class Diagnoser:
 
     def _conclude(self, test: HandshakeTest, now: float) -> None:
         key = test.member
-        udp_works_elsewhere = self._planner.view.members.rings.is_peer(key) and self._udp.has_worked_since(
-            test.troubled_since
-        )
-        is_stuck = self.initiator.is_stuck(key)
-        own = Observation(
-            test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works_elsewhere, self._wall()
-        )
+        is_peer, is_stuck = self._planner.view.members.rings.is_peer(key), self.initiator.is_stuck(key)
+        udp_works = is_peer and self._udp.has_worked_since(test.troubled_since)
+        own = Observation(test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works, self._wall())
         self.initiator.conclude(key, diagnose(own, test.report))
         if test.was_answered or (test.report is not None and test.report.has_reset_peer):
             self._searches.retry_by([self._wireguard_key(key)], now + RETRY_AFTER_TEST)

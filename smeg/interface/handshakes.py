@@ -31,7 +31,7 @@ BATCH_INTERVAL = 0.25
 HIGHER_KEY_WAIT = 1.5
 """Seconds that the end with the higher key waits for the other to start."""
 WAIT_AFTER_START = 0.5
-"""The same on a new interface: the others may have tried before it was ready."""
+"""The same on a new interface, where the others may have tried before it was ready."""
 WAIT_AFTER_MOVE = 0.3
 """The same for a tunnel with a new relay: the other end may not notice the change."""
 

@@ -54,8 +54,7 @@ IDLE_FACTOR = 3
 
 
 class TunnelMonitor:
-    """`interval`: seconds between two polls, 0 for a backend without handshakes. `wall` gives seconds since 1970,
-    `clock` monotonic seconds."""
+    """`interval`: seconds between two polls, or 0 for none. `wall` gives Unix time, and `clock` monotonic seconds."""
 
     def __init__(
         self,

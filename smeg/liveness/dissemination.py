@@ -116,9 +116,8 @@ class Dissemination:
         return out + self._flood(now)
 
     def _reissue_early_report(self, update: StateUpdate, sender: NodeKey) -> StateUpdate | None:
-        """If `update` refutes one of the `_early_reports`, remove that report and return it with `update`'s
-        incarnation. A forwarded refutation may predate this node's start. A member that is really alive refutes the
-        report again."""
+        """If `update` refutes one of the `_early_reports`, take that report and give it `update`'s incarnation. A
+        forwarded refutation may predate this node's start. A member that is really alive refutes the report again."""
         report = self._early_reports.pop(update.member, None) if update.state is MemberState.ALIVE else None
         if report is None or report is not self._states.failure_reports.get(update.member):
             return None

@@ -1,5 +1,4 @@
-"""Determines the leader, and decides when this node starts an epoch: a round of the mesh-wide roll call
-(`roll_call.py`).
+"""Determines the leader, and decides when this node starts an epoch: a round of the mesh-wide roll call.
 
 - The leader is the live peer with the lowest key. It starts an epoch every interval, and has no other power.
 - While the mesh is *idle* (no member changes its state), epochs are further apart, because heartbeats detect failures.

@@ -27,7 +27,7 @@ class MemberRtts:
         self._rtts: OrderedDict[bytes, RoundTrip] = OrderedDict()
         self._needs_report = False
 
-    def measured(self, curve: bytes, rtt: RoundTrip) -> None:
+    def record(self, curve: bytes, rtt: RoundTrip) -> None:
         """Replace the last measurement of a connection."""
         coarse = RoundTrip(_rounded_up(rtt.smoothed), _rounded_up(rtt.variation))
         self._needs_report |= self._rtts.get(curve) != coarse
@@ -40,7 +40,7 @@ class MemberRtts:
         """A node whose round-trip time was measured may be a member now."""
         self._needs_report = True
 
-    def changes(self) -> list[m.RttsMeasured]:
+    def take_reports(self) -> list[m.RttsMeasured]:
         """One report for each mesh, if anything may have changed since the last call."""
         if not self._needs_report:
             return []
@@ -59,6 +59,6 @@ class MemberRtts:
 
 def _rounded_up(seconds: float) -> float:
     """The time, rounded up to the next step; 0 if it is too short to matter."""
-    return (
-        2 ** (ceil(STEPS_PER_DOUBLING * log2(seconds)) / STEPS_PER_DOUBLING) if seconds >= MIN_REPORTED_RTT / 2 else 0.0
-    )
+    if seconds < MIN_REPORTED_RTT / 2:
+        return 0.0
+    return 2 ** (ceil(STEPS_PER_DOUBLING * log2(seconds)) / STEPS_PER_DOUBLING)

@@ -88,8 +88,7 @@ class Relays:
     def __init__(
         self, members: Members, pruned: AbstractSet[NodeKey], down: AbstractSet[NodeKey] = frozenset()
     ) -> None:
-        """`down`: members whose host is up without its daemon. They forward no handshakes, so they are a last
-        resort."""
+        """`down`: members whose host is up without its daemon. They forward no handshakes, so are a last resort."""
         self._members = members
         self._pruned = pruned
         self._down = down

@@ -60,11 +60,8 @@ class LocalAddresses:
     def for_own_packet(self, to: Endpoint) -> Sequence[str]:
         """The source addresses for this node's own packets. They include the default, as this host may have moved."""
         latest = self.latest(to)
-        return (
-            (latest,)
-            if latest == DEFAULT_SOURCE or latest in islice(self._sources_for(to), 1)
-            else (latest, DEFAULT_SOURCE)
-        )
+        is_default = latest == DEFAULT_SOURCE or latest in islice(self._sources_for(to), 1)
+        return (latest,) if is_default else (latest, DEFAULT_SOURCE)
 
     def trim(self, is_member: Callable[[Endpoint], bool]) -> None:
         """Forget the endpoints of non-members if there are too many."""

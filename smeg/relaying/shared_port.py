@@ -1,8 +1,7 @@
 """Shares the UDP port with WireGuard: relays packets between other members, and carries hole-punching probes.
 
-`table.py` decides where a packet goes. The daemon forwards each handshake and the first data of its session. It
-offloads busy sessions to the kernel (`smeg/edges/wireguard/relay_offload.py`) in the background, and goes on forwarding
-their data until that is done.
+`table.py` decides where a packet goes. The daemon forwards each handshake, and a session's data until it has offloaded
+that session to the kernel (`smeg/edges/wireguard/relay_offload.py`), which it does in the background for busy ones.
 """
 
 from __future__ import annotations

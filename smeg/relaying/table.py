@@ -56,7 +56,7 @@ before that, and one run of `nft` costs as much CPU time as a hundred packets.""
 RENEWAL_OFFLOAD_AFTER = 0.3
 """Seconds until a rekeyed session is offloaded if its predecessor was, so that it survives a stop of the daemon."""
 MAX_SENDERS = 4096
-"""The most neighbours whose rate is tracked."""
+"""The most neighbours whose handshake rate is tracked."""
 
 
 class Flow(Struct, frozen=True):
@@ -137,10 +137,8 @@ class RelayTable:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
         relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
         gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}
-        self._former_neighbours = {
-            key: former for key, former in self._former_neighbours.items() if key in relayed and now < former[1]
-        }
-        self._former_neighbours |= {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
+        recent = {key: each for key, each in self._former_neighbours.items() if key in relayed and now < each[1]}
+        self._former_neighbours = recent | {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
         self._direct = {
             key: tunnel.endpoint
             for key, tunnel in tunnels.items()

@@ -26,24 +26,24 @@ def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> 
     known = members()
     near, far = (known.members[node.key].certified for node in (NEAR, FAR))
 
-    times.measured(far.curve, SLOW_LINE)
-    assert times.changes() == [], "of no mesh"
+    times.record(far.curve, SLOW_LINE)
+    assert times.take_reports() == [], "of no mesh"
     address_book.members_changed(known)
     times.members_changed()
     by_node, by_tunnel = {FAR.key: SLOW_LINE}, {far.wireguard: SLOW_LINE}
-    assert times.changes() == [m.RttsMeasured(MESH.id, by_node, by_tunnel, SLOW_LINE)]
-    times.measured(far.curve, RoundTrip(0.9, 0.2))
-    assert times.changes() == [], "it is nearly the same"
+    assert times.take_reports() == [m.RttsMeasured(MESH.id, by_node, by_tunnel, SLOW_LINE)]
+    times.record(far.curve, RoundTrip(0.9, 0.2))
+    assert times.take_reports() == [], "it is nearly the same"
 
-    times.measured(near.curve, QUICK_LINE)
-    assert times.changes() == [m.RttsMeasured(MESH.id, by_node, by_tunnel, UNKNOWN_RTT)]
-    times.measured(far.curve, QUICK_LINE)
-    assert times.changes() == [m.RttsMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]
+    times.record(near.curve, QUICK_LINE)
+    assert times.take_reports() == [m.RttsMeasured(MESH.id, by_node, by_tunnel, UNKNOWN_RTT)]
+    times.record(far.curve, QUICK_LINE)
+    assert times.take_reports() == [m.RttsMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]
 
 
 def test_fast_lines_are_left_out() -> None:
     address_book = AddressBook()
     address_book.members_changed(members())
     times = MemberRtts(address_book)
-    times.measured(b"somebody", QUICK_LINE)
-    assert times.changes() == [m.RttsMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]
+    times.record(b"somebody", QUICK_LINE)
+    assert times.take_reports() == [m.RttsMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]

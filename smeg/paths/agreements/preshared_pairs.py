@@ -107,7 +107,6 @@ class Pair(Struct):
         """The state as other actors get it. `handshake_at` is the time of the last handshake."""
         if self.key is None:
             return PresharedKey(no_key_reason=self.no_key_reason)
-        is_in_use = (
-            handshake_at is not None and self.protected_since is not None and handshake_at >= self.protected_since
-        )
+        since = self.protected_since
+        is_in_use = handshake_at is not None and since is not None and handshake_at >= since
         return PresharedKey(self.agreed_at, is_in_use)

@@ -50,9 +50,8 @@ class SilentClients:
             if key not in before or (may_repeat and schedule.is_due(self._repeats.until(key))):
                 self._repeats.extend(key, schedule.now)
                 schedule.wake_at(self._repeats.until(key))
-                out += self._router.via_relays(
-                    self._router.new_message(Kind.SILENT, key, REPEAT_BODY if key in before else b"")
-                )
+                body = REPEAT_BODY if key in before else b""
+                out += self._router.via_relays(self._router.new_message(Kind.SILENT, key, body))
         return out
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
