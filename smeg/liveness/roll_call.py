@@ -83,7 +83,7 @@ class RollCall:
             return
         if ranks is not self.ranks:
             self._switch_list(ranks)
-        joined = [members.keys[rank] for rank in members.since(self._members).come]
+        joined = [members.keys[rank] for rank in members.since(self._members).added_ranks]
         self._members = members
         self._expected = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
         new = ranks.bits(joined) if self._exempt else 0
