@@ -119,4 +119,4 @@ def test_a_node_that_nobody_can_dial_soon_gives_up_a_connection_that_its_nat_has
         own.handle(m.MembersChanged(HOME.id, store.members))
         own.write_to(PEER)
         assert own.until(lambda: peer.step() or own.count("connections-out"))
-        assert seconds_without_acknowledgement(port) == (CLIENT_LIMITS if is_quick else LIMITS).unacknowledged
+        assert seconds_without_acknowledgement(port) == (CLIENT_LIMITS if is_quick else LIMITS).user_timeout
