@@ -78,5 +78,5 @@ def test_it_is_known_before_the_first_device_whether_ipv6_is_forwarded(
 def test_an_older_kernel_forwards_ipv6_for_a_device_only_behind_the_filter(is_filtered: bool) -> None:
     layout, plan = Case(meshes=(SERVING,)).with_facts(sysctls=sysctls(is_old=True)).planned(is_filtered)
     assert (GLOBAL_FORWARDING[6] in plan.sysctls, plan.persistent_sysctls) == (is_filtered, frozenset())
-    guarded = ForwardingPlan(layout, is_filtered).opened(6)
+    guarded = ForwardingPlan(layout, is_filtered).enabled_interfaces(6)
     assert guarded == [link.name for link in layout.facts.links if is_filtered and not link.is_for_containers]
