@@ -285,8 +285,7 @@ class ScriptReader(YamlReader):
             yield parsed_value
 
     def _build(self, cls: type, node: Node, location: str, line: int, /, **fixed: Any) -> Any | None:
-        """Build a verb, a check or a group from a mapping of its fields, or from the value of its first field alone.
-        Returns None after reporting an error."""
+        """Build a verb, check or group from a mapping, or from its first field's value. None after an error."""
         errors_before, table = len(self.mistakes), specs(cls)
         arguments = dict(fixed)
         if isinstance(node, MappingNode):

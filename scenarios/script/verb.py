@@ -100,8 +100,7 @@ class Verb:
         return False
 
     def is_ended_by(self, later: Verb) -> bool:
-        """Whether a later event on the same hosts reverts the effect. Reports draw a bar up to that event, and `shrink`
-        does not remove it."""
+        """Whether a later event on the same hosts reverts the effect. Used by reports and by `shrink`."""
         return type(later) is type(self) and later.only_ends
 
     def mistake(self) -> tuple[str, str] | None:
