@@ -41,5 +41,5 @@ def test_a_ping_is_answered_at_a_high_descriptor() -> None:
 def test_no_code_of_the_daemon_uses_select() -> None:
     files = [*(ROOT / "actors").rglob("*.py"), *(ROOT / "smeg").rglob("*.py")]
     # The command line waits only for its terminal.
-    of_daemon = [file for file in files if file.parent.name != "cli"]
+    of_daemon = [file for file in files if not file.is_relative_to(ROOT / "smeg/cli")]
     assert [file.name for file in of_daemon if USES_SELECT.search(file.read_text())] == []

@@ -14,7 +14,6 @@ from random import Random
 from scenarios.script.expectations import ByPath
 from scenarios.script.model import Expectation, Group, Script, When
 from scenarios.simulated.testbed import SimulatedTestbed
-from scenarios.simulated.wireguard import WireGuard
 
 TIMEOUT = 180.0
 """Seconds until all paths have to be right."""
@@ -77,8 +76,6 @@ class RandomNetwork:
         remaining mistakes."""
         self.stage.set_up(Nobody())
         assert self.stage.internet is not None
-        assert isinstance(self.stage.tunnels, WireGuard)
-        self.stage.tunnels.decrypting_relays = self.old
         self.stage.internet.blocked |= self.cut
         end, right_since = self.stage.now + TIMEOUT, self.stage.now
         while True:

@@ -148,7 +148,6 @@ def test_an_older_client_gets_a_direct_path_to_a_standby_relay_that_has_lost_the
     made = MeshSettings.own_record
     monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=Since.END_TO_END - 1))
     stage = started_stage({"open": 2, "walled": 1}, seed)
-    stage.tunnels.decrypting_relays = frozenset(stage.hosts)
     stage.run(5.0)
     (standby,) = {"open-1", "open-2"} - {stage.relay("walled-1")}
     (client,) = stage.tunnels.devices["walled-1"].values()
