@@ -8,6 +8,7 @@ with renamed attributes gets forwarding descriptors. `docs/guides/upgrade.md` ha
 from __future__ import annotations
 
 import sys
+from bisect import bisect_left
 from collections.abc import Sequence
 from functools import partial
 from importlib import import_module
@@ -18,17 +19,28 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-_LINES = Path(__file__).parents[1].joinpath("moved.txt").read_text().splitlines()
-PRESENT_NAMES = dict(line.split() for line in _LINES if line and not line.startswith("#"))
-"""The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
-_MODULES_WITH_OLD_NAMES = {old.partition(":")[0] for old in PRESENT_NAMES if ":" in old}
+_LINES = sorted(Path(__file__).parents[1].joinpath("moved.txt").read_text().splitlines())
+"""Every program loads this module when it starts, so the lines are sorted for binary search and parsed on demand."""
 _REMOVED_PACKAGES = ("actors.node_parts", "actors.parts", "scenarios.playing", "smeg.former", "smeg.local.own")
 """Packages whose modules have all moved. They are imported as empty packages."""
-_OLD_ATTRIBUTES = [old for old in PRESENT_NAMES if "." in old.partition(":")[2]]
+
+
+def _lines_starting_with(prefix: str) -> list[str]:
+    return _LINES[bisect_left(_LINES, prefix) : bisect_left(_LINES, prefix + "\x7f")]
+
+
+def present_names(prefix: str = "") -> dict[str, str]:
+    """Map each old `module`, `module:name` and `module:Class.attribute` that starts with `prefix` to its present
+    name."""
+    return dict(line.split() for line in _lines_starting_with(prefix) if line and not line.startswith("#"))
+
+
+def _present_name(old: str) -> str | None:
+    return present_names(f"{old} ").get(old)
 
 
 def _find_old_name(module: str, name: str) -> object:
-    present = PRESENT_NAMES.get(f"{module}:{name}")
+    present = _present_name(f"{module}:{name}")
     if present is None:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     return _find(present)
@@ -65,31 +77,34 @@ class _OldNamesLoader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
         vars(module)["__getattr__"] = partial(_find_old_name, self.name)
-        for old in _OLD_ATTRIBUTES:
-            module_name, _, name = old.partition(":")
-            if module_name == self.name:
-                class_name, attribute = name.split(".")
-                setattr(getattr(module, class_name), attribute, _OldAttribute(PRESENT_NAMES[old]))
+        for old, present in present_names(f"{self.name}:").items():
+            class_name, _, attribute = old.partition(":")[2].partition(".")
+            if attribute:
+                setattr(getattr(module, class_name), attribute, _OldAttribute(present))
 
 
 class _MovedModuleLoader(SourceFileLoader):
     """Returns the present module under its old name. It is the same object, so a change to it is seen everywhere."""
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[self.name] = import_module(PRESENT_NAMES[self.name])
+        sys.modules[self.name] = import_module(present_names(f"{self.name} ")[self.name])
 
 
 class _Finder:
     @staticmethod
     def find_spec(fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        if fullname in PRESENT_NAMES and (present := find_spec(PRESENT_NAMES[fullname])) and present.origin:
+        if (moved_to := _present_name(fullname)) and (present := find_spec(moved_to)) and present.origin:
             return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
         if fullname in _REMOVED_PACKAGES:
             return ModuleSpec(fullname, None, is_package=True)
-        if fullname in _MODULES_WITH_OLD_NAMES and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
+        if _lines_starting_with(f"{fullname}:") and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
             spec.loader = _OldNamesLoader(fullname, spec.origin)
             return spec
         return None
+
+
+# This module is loaded before the hook is installed, so it has to resolve its own old names.
+__getattr__ = partial(_find_old_name, __name__)
 
 
 def install() -> None:

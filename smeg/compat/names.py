@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from smeg.answers.status.convergence import check_convergence
+from smeg.compat.import_hook import present_names
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from smeg.answers.status_cache import StatusCache
     from smeg.model.host_setup.forwarding import ForwardingScope
     from smeg.model.routes.exit_choice import ExitOverride
+
+PRESENT_NAMES = present_names()
 
 
 def after_request(self: ExitOverride, asked: Mapping[str, object]) -> ExitOverride:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ast
+import inspect
 import subprocess
 import sys
 from collections import Counter
@@ -21,7 +23,7 @@ from scenarios.searching import soaking
 from smeg.answers.metrics.families import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
-from smeg.compat.import_hook import PRESENT_NAMES
+from smeg.compat.import_hook import present_names
 from smeg.config.configuration import defaults, parse
 from smeg.config.keys import KEYS
 from smeg.config.variables import with_variables
@@ -224,14 +226,59 @@ def test_each_module_of_a_release_can_be_imported_unless_it_is_listed_as_removed
 
 @pytest.mark.parametrize("package", ["smeg", "actors", "scenarios"])
 def test_a_moved_module_can_be_the_first_import_of_a_program(package: str) -> None:
-    old = next(name for name in PRESENT_NAMES if name.startswith(f"{package}.") and ":" not in name)
+    old = next(name for name in present_names() if name.startswith(f"{package}.") and ":" not in name)
     subprocess.run([sys.executable, "-c", f"import {old}"], check=True)
 
 
 def test_each_old_name_leads_to_the_same_object_as_its_present_one() -> None:
-    """`test_python_api.py` has the attributes of classes."""
-    names = {old: present for old, present in PRESENT_NAMES.items() if "." not in old.partition(":")[2]}
+    names = {old: present for old, present in present_names().items() if "." not in old.partition(":")[2]}
     assert [old for old, present in names.items() if resolve_name(old) is not resolve_name(present)] == []
+
+
+@cache
+def classes_in_source(module: str) -> dict[str, ast.ClassDef]:
+    tree = ast.parse(inspect.getsource(sys.modules[module]))
+    return {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
+
+
+@cache
+def own_attributes(cls: type) -> set[str]:
+    """The attributes that a class defines or assigns to `self`. Reads the source, since the hook overwrites them."""
+    is_ours = cls.__module__.partition(".")[0] in ("smeg", "actors", "scenarios")
+    if not is_ours or cls.__name__ not in classes_in_source(cls.__module__):
+        return set(vars(cls))
+    source = classes_in_source(cls.__module__)[cls.__name__]
+    found = set()
+    for node in source.body:
+        match node:
+            case ast.FunctionDef(name) | ast.AnnAssign(ast.Name(name)) | ast.Assign([ast.Name(name)]):
+                found.add(name)
+    for inner in ast.walk(source):
+        match inner:
+            case ast.Attribute(ast.Name("self"), name, ast.Store()):
+                found.add(name)
+    return found
+
+
+def with_subclasses(cls: type) -> list[type]:
+    return [cls, *(found for subclass in cls.__subclasses__() for found in with_subclasses(subclass))]
+
+
+def test_each_old_attribute_leads_to_a_present_one_and_hides_none() -> None:
+    modules_today()  # Imports all subclasses.
+    wrong = []
+    for old, present in present_names().items():
+        if "." not in old.partition(":")[2]:
+            continue
+        path, _, name = old.rpartition(".")
+        cls = resolve_name(path)
+        if ":" in present:
+            resolve_name(present)
+        elif not any(present in own_attributes(base) for base in cls.__mro__):
+            wrong.append(f"{old}: there is no {present}")
+        relatives = {base for subclass in with_subclasses(cls) for base in subclass.__mro__}
+        wrong += [f"{old}: hides that of {other.__name__}" for other in relatives if name in own_attributes(other)]
+    assert wrong == []
 
 
 def can_be_imported(module: str) -> bool:
