@@ -251,7 +251,9 @@ def own_attributes(cls: type) -> set[str]:
     found = set()
     for node in source.body:
         match node:
-            case ast.FunctionDef(name) | ast.AnnAssign(ast.Name(name)) | ast.Assign([ast.Name(name)]):
+            case ast.FunctionDef(name) | ast.AsyncFunctionDef(name):
+                found.add(name)
+            case ast.AnnAssign(ast.Name(name)) | ast.Assign([ast.Name(name)]):
                 found.add(name)
     for inner in ast.walk(source):
         match inner:
