@@ -178,9 +178,9 @@ class SimulatedGossip(Actor):
     def _open_tcp_tunnels(self, message: m.PathsChanged) -> None:
         mesh, own = message.mesh, self._station.name
         before = self._by_tcp.get(mesh, {})
-        routes = {key: self._route(mesh, key) for key in message.by_tcp}
+        routes = {key: self._route(mesh, key) for key in sorted(message.by_tcp)}
         self._by_tcp[mesh] = after = {key: route.station.name for key, route in routes.items() if route is not None}
-        for other in set(before.values()) - set(after.values()):
+        for other in sorted(set(before.values()) - set(after.values())):
             self._network.tcp.close(TcpTunnel(mesh, own, other))
         for other in after.values():
             self._network.tcp.open(TcpTunnel(mesh, own, other))

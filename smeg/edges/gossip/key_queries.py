@@ -5,7 +5,7 @@ ZMTP greeting (`QUERY`). libzmq sends the start of its own greeting and waits. T
 connection by its count of received bytes, writes the reply directly to the socket, and closes it.
 
 The reply has one NaCl secretbox per mesh, keyed by the mesh id, so only callers who know an id can read it. It is not
-authenticated: `smeg/local/via.py` then requests the key's certificates. See `docs/internals/formats.md`.
+authenticated: `smeg/local/bootstrap_search.py` then requests the key's certificates. See `docs/internals/formats.md`.
 """
 
 from __future__ import annotations
