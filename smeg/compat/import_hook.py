@@ -19,28 +19,36 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-_LINES = sorted(Path(__file__).parents[1].joinpath("moved.txt").read_text().splitlines())
-"""Every program loads this module when it starts, so the lines are sorted for binary search and parsed on demand."""
+# Every program loads this module when it starts, so each section is sorted for binary search and parsed on demand.
+_SECTIONS = Path(__file__).parents[1].joinpath("moved.txt").read_text().split("\n#")
+_MODULES, _NAMES, _ATTRIBUTES = (sorted(section.strip().split("\n")[1:]) for section in _SECTIONS)
 _REMOVED_PACKAGES = ("actors.node_parts", "actors.parts", "scenarios.playing", "smeg.former", "smeg.local.own")
 """Packages whose modules have all moved. They are imported as empty packages."""
 
 
-def _lines_starting_with(prefix: str) -> list[str]:
-    return _LINES[bisect_left(_LINES, prefix) : bisect_left(_LINES, prefix + "\x7f")]
+def _lines_starting_with(section: list[str], prefix: str) -> list[str]:
+    start = end = bisect_left(section, prefix)
+    while end < len(section) and section[end].startswith(prefix):
+        end += 1
+    return section[start:end]
 
 
-def present_names(prefix: str = "") -> dict[str, str]:
-    """Map each old `module`, `module:name` and `module:Class.attribute` that starts with `prefix` to its present
-    name."""
-    return dict(line.split() for line in _lines_starting_with(prefix) if line and not line.startswith("#"))
+def _present_name(section: list[str], old: str) -> str | None:
+    lines = _lines_starting_with(section, f"{old} ")
+    return lines[0].split()[1] if lines else None
 
 
-def _present_name(old: str) -> str | None:
-    return present_names(f"{old} ").get(old)
+def _has_old_names(module: str) -> bool:
+    return bool(_lines_starting_with(_ATTRIBUTES, f"{module}:") or _lines_starting_with(_NAMES, f"{module}:"))
+
+
+def present_names() -> dict[str, str]:
+    """The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
+    return dict(line.split() for line in _MODULES + _NAMES + _ATTRIBUTES)
 
 
 def _find_old_name(module: str, name: str) -> object:
-    present = _present_name(f"{module}:{name}")
+    present = _present_name(_NAMES, f"{module}:{name}")
     if present is None:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     return _find(present)
@@ -77,27 +85,29 @@ class _OldNamesLoader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
         vars(module)["__getattr__"] = partial(_find_old_name, self.name)
-        for old, present in present_names(f"{self.name}:").items():
-            class_name, _, attribute = old.partition(":")[2].partition(".")
-            if attribute:
-                setattr(getattr(module, class_name), attribute, _OldAttribute(present))
+        for line in _lines_starting_with(_ATTRIBUTES, f"{self.name}:"):
+            old, present = line.split()
+            class_name, attribute = old.partition(":")[2].split(".")
+            setattr(getattr(module, class_name), attribute, _OldAttribute(present))
 
 
 class _MovedModuleLoader(SourceFileLoader):
     """Returns the present module under its old name. It is the same object, so a change to it is seen everywhere."""
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[self.name] = import_module(present_names(f"{self.name} ")[self.name])
+        sys.modules[self.name] = import_module(_present_name(_MODULES, self.name) or self.name)
 
 
 class _Finder:
     @staticmethod
     def find_spec(fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        if (moved_to := _present_name(fullname)) and (present := find_spec(moved_to)) and present.origin:
+        if not fullname.startswith(("smeg", "actors", "scenarios")):
+            return None
+        if (moved_to := _present_name(_MODULES, fullname)) and (present := find_spec(moved_to)) and present.origin:
             return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
         if fullname in _REMOVED_PACKAGES:
             return ModuleSpec(fullname, None, is_package=True)
-        if _lines_starting_with(f"{fullname}:") and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
+        if _has_old_names(fullname) and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
             spec.loader = _OldNamesLoader(fullname, spec.origin)
             return spec
         return None

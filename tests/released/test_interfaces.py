@@ -291,6 +291,10 @@ def can_be_imported(module: str) -> bool:
     return True
 
 
+NAMESAKES = {("smeg.edges.system.host_routes", "ipv4_routes")}
+"""Removed names whose spelling an unrelated module uses today."""
+
+
 @pytest.mark.parametrize("release", [pytest.param(1, marks=pytest.mark.long), *newest_first(4)])
 def test_names_that_have_moved_can_be_imported_from_their_old_modules(release: int) -> None:
     """If only one module had a name in the release, and only one has it today, it is the same thing. That does not hold
@@ -304,4 +308,4 @@ def test_names_that_have_moved_can_be_imported_from_their_old_modules(release: i
         if before[name] == 1 and not hasattr(import_module(module), name)
     ]
     moved = [(module, name) for module, name in gone if sum(name in now for now in modules_today().values()) == 1]
-    assert moved == []
+    assert set(moved) <= NAMESAKES
