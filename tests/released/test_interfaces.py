@@ -268,12 +268,13 @@ def with_subclasses(cls: type) -> list[type]:
 
 def test_each_old_attribute_leads_to_a_present_one_and_hides_none() -> None:
     modules_today()  # Imports all subclasses.
-    wrong = []
-    for old, present in present_names().items():
+    lines, wrong = present_names(), []
+    for old, present in lines.items():
         if "." not in old.partition(":")[2]:
             continue
         path, _, name = old.rpartition(".")
         cls = resolve_name(path)
+        assert path not in lines, f"{old}: the class has moved"
         if ":" in present:
             resolve_name(present)
         elif not any(present in own_attributes(base) for base in cls.__mro__):
