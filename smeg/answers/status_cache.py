@@ -230,7 +230,7 @@ class StatusCache:
         reached = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
         advertised = self.policy.behind - self._unrouted if reached else frozenset()
         shares = routable_shares(self.policy.shares, self._unrouted)
-        return replace(self.policy, probed=False, waits_for_host_setup=False, behind=advertised, shares=shares)
+        return replace(self.policy, probed=False, awaits_host=False, behind=advertised, shares=shares)
 
     def rules(self, text: str, wall: int) -> RulesReport:
         """The report on the access rules (ACL) of a mesh. Raises `LocalError`."""

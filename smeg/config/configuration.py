@@ -144,7 +144,7 @@ class Config(FileConfig):
             chains_exits=exit_settings.use_now is True,
             or_direct=exit_settings.or_direct,
             local_names=exit_settings.local_names,
-            waits_for_host_setup=self.has_interfaces,
+            awaits_host=self.has_interfaces,
         )
 
 

@@ -82,6 +82,6 @@ class OwnOffers:
         impairment = max(health.impairments.values(), default="")
         self.impaired = {DEFAULT: impairment} if impairment and DEFAULT in wanted else {}
         self._ready_offers &= wanted
-        unchecked = wanted - report.checked - self._ready_offers if policy.waits_for_host_setup else frozenset()
+        unchecked = wanted - report.checked - self._ready_offers if policy.awaits_host else frozenset()
         before, self.held_back = self.held_back, unchecked.union(self.failures)
         return before ^ self.held_back

@@ -35,7 +35,7 @@ def test_a_restart_changes_no_annex_even_if_the_host_is_slow_to_report() -> None
     assert {"exit-chain", "offer:::/0", "shares"} <= set(before)
     home.kill()
     world.run(0.5)
-    home.start(routes=replace(chained, waits_for_host_setup=True))
+    home.start(routes=replace(chained, awaits_host=True))
     world.run(0.5)
     assert [(route.prefix, route.via) for route in home.dashboard.find("left").chosen_routes] == [(DEFAULT, far.key)]
     world.run(10.0)

@@ -31,7 +31,7 @@ from tests.routing.routed_meshes import Daemon, Meshes, mute
 
 OFFICE, LAB = IPv4Network("192.168.1.0/24"), IPv6Network("2001:db8:1::/48")
 MAY = grant(prefixes=("::ffff:192.168.0.0/112", "2001:db8::/32"), exit_allowed=True)
-GATE = RoutePolicy(frozenset({DEFAULT, LAB}), ipv4=True, shares=(Share(OFFICE, "office"),), waits_for_host_setup=True)
+GATE = RoutePolicy(frozenset({DEFAULT, LAB}), ipv4=True, shares=(Share(OFFICE, "office"),), awaits_host=True)
 USER = RoutePolicy(general=MeshPolicy(accept_defaults=True))
 FAULT = "this host does not forward IPv4 packets"
 REASON = f'it reports "{FAULT}"'
@@ -204,7 +204,7 @@ def test_a_member_is_not_told_about_a_network_that_it_declines() -> None:
 
 
 def test_the_users_are_told_of_a_lost_network_and_a_lost_uplink() -> None:
-    world, probed = Meshes("a"), replace(GATE, probed=True, waits_for_host_setup=False)
+    world, probed = Meshes("a"), replace(GATE, probed=True, awaits_host=False)
     gate = world.add("gate", "a", probed, MAY)
     world.settle()
     assert gate.advertisements[world["a"].id].withheld == {}

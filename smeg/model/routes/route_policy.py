@@ -17,13 +17,13 @@ from smeg.model.routes.shares import Share
 
 @dataclass(frozen=True, slots=True)
 class PrefixRule:
-    """Permits (`permits`) or denies all prefixes within `prefix`."""
+    """Permits (`passes`) or denies all prefixes within `prefix`."""
 
     prefix: IPv4Network | IPv6Network
-    permits: bool
+    passes: bool
 
     def __str__(self) -> str:
-        return f"{'' if self.permits else '!'}{self.prefix}"
+        return f"{'' if self.passes else '!'}{self.prefix}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +36,8 @@ class PrefixFilter:
     def permits(self, prefix: IPv4Network | IPv6Network) -> bool:
         rules = [rule for rule in self.rules if rule.prefix.version == prefix.version]
         containing = (rule for rule in rules if rule.prefix.prefixlen <= prefix.prefixlen)
-        verdict = next((rule.permits for rule in containing if prefix.network_address in rule.prefix), None)
-        return not any(rule.permits for rule in rules) if verdict is None else verdict
+        verdict = next((rule.passes for rule in containing if prefix.network_address in rule.prefix), None)
+        return not any(rule.passes for rule in rules) if verdict is None else verdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +95,7 @@ class RoutePolicy:
     """Whether traffic may leave directly while there is no exit, which disables the kill switch."""
     local_names: bool = False
     """Whether queries to the local network's DNS server bypass the exit."""
-    waits_for_host_setup: bool = False
+    awaits_host: bool = False
     """Whether a new offer is advertised only after `AdvertisementsChecked` has said that the host is set up for it."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
