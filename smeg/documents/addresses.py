@@ -67,9 +67,9 @@ def id_prefix_matcher(text: str) -> Callable[[NodeKey], bool]:
     return lambda key: bool(id_prefix) and node_id(key).startswith(id_prefix)
 
 
-def lowest_key_with_id(id_prefix: str) -> bytes | None:
+def lowest_key_with_id(beginning: str) -> bytes | None:
     """The lowest key whose id begins with a text. None if no id can begin with it."""
     try:
-        return b32decode(f"{id_prefix.upper():A<{NODE_ID_LENGTH}}====")
+        return b32decode(f"{beginning.upper():A<{NODE_ID_LENGTH}}====")
     except ValueError:
         return None
