@@ -14,7 +14,7 @@ from smeg.local.startup import Keys, Origin
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
-from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
+from smeg.paths.agreements.preshared_pairs import KeyRequest, KeyState
 
 TEXT = "amber-fox"
 KEY = Secret(TEXT.encode())
@@ -36,7 +36,7 @@ STORED = StoredMesh("id", "home", b"", "smeg-home", 51820, KEY, (), root_seed=KE
         InterfaceSpec("smeg-home", KEY, 51820, 1420),
         PreviousKey(KEY, "smeg-home", 51820, 0),
         PlannedKey(KEY, 0),
-        Pair(KEY, KEY, pending=KeyRequest(None, 1, 1.0, KEY)),
+        KeyState(KEY, KEY, pending=KeyRequest(None, 1, 1.0, KEY)),
     ],
     ids=lambda holder: type(holder).__name__,
 )

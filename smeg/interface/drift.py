@@ -46,7 +46,7 @@ class FormerRelays:
         return {key: endpoint for key, endpoint in correct.items() if endpoint is not None and endpoint != drifted[key]}
 
 
-def answered_through_relay(
+def drifted_to_relay(
     view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
     """The direct tunnels of a client in which WireGuard answers through a relay, each with the correct endpoint.
@@ -68,7 +68,7 @@ def answered_through_relay(
     return {key: correct for key, (used, correct) in moved.items() if used in owners and owners[used] != key}
 
 
-def former_keys_at_relays(
+def former_keys_at_stale_relays(
     view: View, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
     """The tunnels with rotated keys that send to a relay which the member's present key does not use, each with the
@@ -110,7 +110,7 @@ def roamed_relays(
     return roamed
 
 
-def at_closed_ports(
+def stuck_on_closed_tcp(
     view: View, closed: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
     """The tunnels that still send to the local port of a closed tunnel over TCP, each with the correct endpoint.

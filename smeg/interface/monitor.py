@@ -202,7 +202,7 @@ class TunnelMonitor:
         self._accepted_tcp_ports = tcp.accepted
         if closed:
             view, stats = self._planner.view, interface.read_stats()
-            interface.send_keepalives(drift.at_closed_ports(view, closed, stats, interface.planned))
+            interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
 
     def _with_decrypting_relay(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
         """The members among these whose packets relays decrypt."""
@@ -337,8 +337,8 @@ class TunnelMonitor:
     def _correct_drift(self, stats: Stats, now: float) -> None:
         view, planned = self._planner.view, self._interface.planned
         corrections = self.handshakes.former_relays.poll_drifted(stats, planned, now)
-        corrections |= drift.former_keys_at_relays(view, stats, planned)
-        corrections |= drift.answered_through_relay(view, self._planner.relayed, stats, planned)
+        corrections |= drift.former_keys_at_stale_relays(view, stats, planned)
+        corrections |= drift.drifted_to_relay(view, self._planner.relayed, stats, planned)
         self._interface.send_keepalives(corrections)
         # Only a handshake makes the other end accept packets over TCP again.
         self._interface.send_keepalives(drift.drifted_from_tcp(view, stats), restart=True)

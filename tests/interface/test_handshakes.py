@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from smeg.documents.certificates import FormerKey
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.interface.drift import answered_through_relay, former_keys_at_relays
+from smeg.interface.drift import drifted_to_relay, former_keys_at_stale_relays
 from smeg.interface.handshakes import sessions_unknown_to_relays
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import PeerStats, WgPeer
@@ -53,7 +53,7 @@ def stray(at: Endpoint | None, own: NodeKey = CLIENT, relayed: Iterable[NodeKey]
     """The stray answers of a node with a tunnel to `PEER`, whose last packets came from the endpoint `at`."""
     peer = WgPeer(wireguard(PEER), (), endpoint(PEER), 25)
     view = View(MESH.id, own, everybody(), NOBODY, (), 51820, 1420, 25)
-    return answered_through_relay(view, relayed, {wireguard(PEER): PeerStats(at, 1.0, 0, 0)}, {wireguard(PEER): peer})
+    return drifted_to_relay(view, relayed, {wireguard(PEER): PeerStats(at, 1.0, 0, 0)}, {wireguard(PEER): peer})
 
 
 def test_a_tunnel_in_which_the_last_packets_came_through_a_relay_is_found() -> None:
@@ -82,7 +82,7 @@ def stray_former_key(at: Endpoint, present_at: Endpoint, planned: Endpoint | Non
     view = View(MESH.id, FORMER, members, NOBODY, (), 51820, 1420, 25, rekeyed=frozenset([PEER]))
     used = {FORMER_KEY: at, wireguard(PEER): present_at, wireguard(NEW): endpoint(NEW)}
     stats = {key: PeerStats(each, 1.0, 0, 0) for key, each in used.items()}
-    return list(former_keys_at_relays(view, stats, {FORMER_KEY: WgPeer(FORMER_KEY, (), planned)}).values())
+    return list(former_keys_at_stale_relays(view, stats, {FORMER_KEY: WgPeer(FORMER_KEY, (), planned)}).values())
 
 
 def test_a_former_key_leaves_a_relay_only_if_the_present_key_does_not_use_that_relay() -> None:

@@ -27,7 +27,7 @@ from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.ml_kem import MlKem
 from smeg.paths.agreements.path_messages import Kind, PathMessage
-from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
+from smeg.paths.agreements.preshared_pairs import KeyRequest, KeyState
 from smeg.paths.agreements.tunnels_in_use import TunnelsInUse
 from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
@@ -47,7 +47,7 @@ ASK_FOR_OFFER_AFTER = 30.0
 """Seconds for which the other end waits for the coordinator's offer before it asks for one."""
 FORGET_AFTER = 600.0
 """Seconds after which a pair is forgotten if it has no tunnel, or neither packets nor a key."""
-MAX_PAIRS = 1000
+MAX_TUNNELS = 1000
 """The most tunnels that have a key."""
 REQUEST_RATE = 2.0
 """Requests per second. It takes about 3 KB to agree on a key."""
@@ -73,7 +73,7 @@ class KeyNegotiator:
         self._no_key_reason: m.NoKeyReason | None = None
         if self._ml_kem is None:
             self._no_key_reason = m.NoKeyReason.UNSUPPORTED if is_enabled else m.NoKeyReason.OFF
-        self._pairs: dict[NodeKey, Pair] = {}
+        self._pairs: dict[NodeKey, KeyState] = {}
         self._in_use = TunnelsInUse()
         self._polled_at = 0.0
         """When the state of WireGuard was last read."""
@@ -105,7 +105,7 @@ class KeyNegotiator:
             for pair in self._pairs_of(in_use):
                 pair.note_traffic(now)
 
-    def _pairs_of(self, wireguard: Collection[bytes]) -> list[Pair]:
+    def _pairs_of(self, wireguard: Collection[bytes]) -> list[KeyState]:
         """The pairs for those of these WireGuard keys that belong to members. Missing ones are created."""
         pairs = {pair.wireguard: pair for pair in self._pairs.values()}
         for member in [self._context.members.with_wireguard(key) for key in sorted(wireguard) if key not in pairs]:
@@ -113,15 +113,15 @@ class KeyNegotiator:
                 pairs[pair.wireguard] = pair
         return [pairs[key] for key in wireguard if key in pairs]
 
-    def _ensure_pair(self, key: NodeKey) -> Pair | None:
+    def _ensure_pair(self, key: NodeKey) -> KeyState | None:
         """The pair with a member, created if necessary. None if there are too many pairs."""
         wireguard = self._context.members[key].certified.wireguard
         pair = self._pairs.get(key)
         if pair is not None and pair.wireguard == wireguard:
             return pair
-        if pair is None and len(self._pairs) >= MAX_PAIRS:
+        if pair is None and len(self._pairs) >= MAX_TUNNELS:
             return None
-        pair = self._pairs[key] = Pair(wireguard)
+        pair = self._pairs[key] = KeyState(wireguard)
         return pair
 
     def _try_initialise(self, now: float) -> bool:
@@ -172,13 +172,13 @@ class KeyNegotiator:
                 schedule.wake_at(self._deadline(pair))
         return [*out, *self._publish_wanted_keys(), *self._report()]
 
-    def _is_expired(self, key: NodeKey, pair: Pair, now: float) -> bool:
+    def _is_expired(self, key: NodeKey, pair: KeyState, now: float) -> bool:
         assert self._applied is not None
         last = max(pair.last_used_at, pair.received_at, pair.compared_at)
         idle = pair.pending is None and key not in self._silent_since and now >= last + FORGET_AFTER
         return idle and (pair.key is None or (self._is_applied() and pair.wireguard not in self._applied.keys))
 
-    def _advance(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
+    def _advance(self, key: NodeKey, pair: KeyState, now: float) -> list[Message]:
         if pair.pending is not None and now >= pair.pending.until:
             pair.note_timeout(now)
         if pair.pending is not None or now < pair.paused_until:
@@ -200,7 +200,7 @@ class KeyNegotiator:
             pair.propose(pair.next_key or pair.key)
         return self._send_next_request(key, pair, is_coordinator, now)
 
-    def _send_next_request(self, key: NodeKey, pair: Pair, is_coordinator: bool, now: float) -> list[Message]:
+    def _send_next_request(self, key: NodeKey, pair: KeyState, is_coordinator: bool, now: float) -> list[Message]:
         may_offer = now < pair.last_used_at + USED_FOR and now >= pair.next_offer_at and self._no_key_reason is None
         used_for = now - pair.first_used_at - self._context.margin.key_delay
         if not is_coordinator:
@@ -217,7 +217,7 @@ class KeyNegotiator:
         seed, public = offer(self._entropy, self._ml_kem)
         return self._ask(key, pair, KeyMessage(Step.OFFER, data=public), now, seed)
 
-    def _deadline(self, pair: Pair) -> float | None:
+    def _deadline(self, pair: KeyState) -> float | None:
         """When an answer is due, or another request."""
         if pair.pending is not None:
             return pair.pending.until
@@ -228,15 +228,15 @@ class KeyNegotiator:
         own, other = self._context.members[self._context.own], self._context.members[key]
         return own.role is Role.CLIENT if own.role is not other.role else own.key < key
 
-    def _last_handshake(self, pair: Pair) -> float | None:
+    def _last_handshake(self, pair: KeyState) -> float | None:
         tunnel = self._context.stats.get(pair.wireguard)
         return self._polled_at - tunnel.age if tunnel is not None and tunnel.age is not None else None
 
-    def _has_fresh_session(self, pair: Pair, now: float) -> bool:
+    def _has_fresh_session(self, pair: KeyState, now: float) -> bool:
         handshake_at = self._last_handshake(pair)
         return handshake_at is not None and now < handshake_at + SWITCH_WINDOW
 
-    def _needs_comparison(self, key: NodeKey, pair: Pair, now: float) -> bool:
+    def _needs_comparison(self, key: NodeKey, pair: KeyState, now: float) -> bool:
         """Whether a handshake is overdue, and the two have not compared their keys since."""
         if key in self._silent_since:
             return pair.compared_at < self._silent_since[key]
@@ -244,7 +244,9 @@ class KeyNegotiator:
         is_used = now < pair.last_used_at + USED_FOR
         return is_used and handshake_at is not None and pair.compared_at < handshake_at + OVERDUE_AFTER <= now
 
-    def _ask(self, key: NodeKey, pair: Pair, body: KeyMessage, now: float, seed: Secret | None = None) -> list[Message]:
+    def _ask(
+        self, key: NodeKey, pair: KeyState, body: KeyMessage, now: float, seed: Secret | None = None
+    ) -> list[Message]:
         if not self._rate_limit.take(now):
             pair.paused_until = now + RATE_LIMIT_PAUSE
             return []
@@ -263,7 +265,7 @@ class KeyNegotiator:
         body = read(message.body)
         if not self._try_initialise(now):
             # After a reboot the others ask at once whether this node still has their keys.
-            if body.step in (Step.RESYNC, Step.SWITCH) and len(self._deferred) < MAX_PAIRS:
+            if body.step in (Step.RESYNC, Step.SWITCH) and len(self._deferred) < MAX_TUNNELS:
                 self._deferred[message.author] = message, sender
             return []
         pair = self._ensure_pair(message.author)
@@ -303,11 +305,11 @@ class KeyNegotiator:
                 pair.reset_pause()
         return []
 
-    def _note_handshake_needed(self, pair: Pair, key: NodeKey, differs: bool) -> None:
+    def _note_handshake_needed(self, pair: KeyState, key: NodeKey, differs: bool) -> None:
         """Both ends will have the same key. Start a handshake if different keys have prevented one."""
         pair.needs_handshake = key in self._silent_since or (differs and self._last_handshake(pair) is None)
 
-    def _answer_offer(self, pair: Pair, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
+    def _answer_offer(self, pair: KeyState, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
         """Answer an offer, with a ciphertext or a refusal."""
         pair.pending = None
         ciphertext = b""
@@ -316,7 +318,7 @@ class KeyNegotiator:
         content = KeyMessage(Step.ACCEPT, fingerprint(pair.next_key), message.number, self._no_key_reason, ciphertext)
         return [self._router.via(sender, self._router.new_message(Kind.KEY, message.author, pack(content)))]
 
-    def _finish_offer(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
+    def _finish_offer(self, pair: KeyState, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
         """Handle the answer to an offer."""
         assert self._ml_kem is not None, "this node has made an offer"
         if body.refusal is not None:
@@ -330,7 +332,7 @@ class KeyNegotiator:
             # One of the two does not know yet that the other has a new WireGuard key.
             pair.note_timeout(now)
 
-    def _confirm(self, key: NodeKey, pair: Pair) -> list[Message]:
+    def _confirm(self, key: NodeKey, pair: KeyState) -> list[Message]:
         """Once the interface has the key, confirm it to the other end, and start a handshake if one is needed."""
         if not self._is_applied():
             return []

@@ -28,7 +28,7 @@ class KeyRequest(Struct, frozen=True):
     """For an offer: the seed of the ML-KEM private key that decapsulates the reply."""
 
 
-class Pair(Struct):
+class KeyState(Struct):
     """The key state between this node and one member. Times are monotonic seconds."""
 
     wireguard: bytes
