@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from smeg.rules.access import Target, Targets
 from smeg.rules.entities import Network
 from smeg.rules.services import Service
+from smeg.rules.targets import Target, Targets
 
 
 class DryRunRulesTable:

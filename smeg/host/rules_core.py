@@ -31,11 +31,11 @@ from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.addressing.ipv4 import exported_device_network
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.enforced_rules import FallbackPolicy, differ_only_in_reports, enforcement_problems
-from smeg.rules.access import Targets, targets
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import Senders, senders
 from smeg.rules.signed_rules import SignedRules, rules_of
+from smeg.rules.targets import Targets, targets
 from smeg.schedule import Schedule, Scheduled
 
 PAUSE_AFTER_UPDATE = 5.0

@@ -23,10 +23,10 @@ from smeg.host.own_pings import ECHO_ID, SELF_TEST_PREFIX
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.replacing import replace
-from smeg.rules.access import Sources, Target
 from smeg.rules.entities import Network
 from smeg.rules.senders import Senders
 from smeg.rules.services import ICMP, Service
+from smeg.rules.targets import Sources, Target
 
 _BRANCHES = 6
 """The fan-out of the search tree."""

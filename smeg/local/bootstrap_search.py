@@ -27,7 +27,7 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
 QUERY_INTERVAL_SECONDS = 3.0
-ASK_INTERVAL_SECONDS = 0.5
+REQUEST_INTERVAL_SECONDS = 0.5
 """Certificates are requested round-robin at this interval, because hosts rate-limit unauthenticated connections."""
 MAX_CANDIDATES = 32
 MAX_CERTIFICATES = 4096
@@ -44,7 +44,7 @@ class _Candidate(Struct):
 
 
 class BootstrapSearch:
-    """`curve` is this node's public CURVE key."""
+    """Finds and verifies the hosts at a token's addresses, for the node with the public CURVE key `curve`."""
 
     def __init__(self, token: Token, curve: bytes, verifier: Verifier, now: float) -> None:
         self._token = token
@@ -66,7 +66,7 @@ class BootstrapSearch:
             self._query_at = schedule.now + QUERY_INTERVAL_SECONDS
             out += [m.QueryKeys(token.mesh, address) for address in token.via]
         if self._queue and schedule.is_due(self._request_at):
-            self._request_at = schedule.now + ASK_INTERVAL_SECONDS
+            self._request_at = schedule.now + REQUEST_INTERVAL_SECONDS
             curve = self._queue[0]
             self._queue.rotate(-1)
             proof = sign(token.seed, token_proof_message(self._curve, curve))
@@ -115,10 +115,11 @@ class BootstrapSearch:
         host is no peer."""
         kind, items = unpack(payload)
         if kind is PayloadKind.REFUSED and len(items) == 3:
-            raise RemoteError("refused", sanitise_text(items[1]))
+            _code, reason, _hint = items
+            raise RemoteError("refused", sanitise_text(reason))
         if kind is not PayloadKind.CREDENTIAL:
             return False
-        is_last = items[-1:] == [b""]
+        is_last = items[-1:] == [b""]  # An empty item ends the chain.
         items = items[:-1] if is_last else items
         if len(candidate.certificates) + len(items) > MAX_CERTIFICATES:
             raise RemoteError("malformed", "it sends too many certificates")

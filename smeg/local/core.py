@@ -43,7 +43,7 @@ it is not in the member list yet."""
 
 
 class Mesh(Scheduled):
-    """`token` is required with `Origin.JOINED`. `wall` returns the wall-clock time in Unix seconds."""
+    """This node's membership of one mesh. `Origin.JOINED` requires a `token`. `wall` returns Unix seconds."""
 
     def __init__(
         self,
@@ -73,6 +73,7 @@ class Mesh(Scheduled):
         self._last_facts: m.FactsChanged | None = None
 
         self._introduction = Introduction(context.directory.own)
+        """Requests the initial sync of all documents from a bootstrap peer."""
         self._relay = OwnRelay(context.directory.own)
         self._recovery = BackupRecovery(context)
         self._behaviours = Behaviours(context, settings)
@@ -117,12 +118,13 @@ class Mesh(Scheduled):
             case _, m.Published():
                 self._committer.published(message.number)
             case _, m.FactsChanged():
-                # Also deliver the changed parts of this state, such as `MembersChanged`.
+                # The state derived from the mesh's documents. Also deliver its changed parts, like `MembersChanged`.
                 before, self._last_facts = self._last_facts, message
                 out: list[Message] = []
                 for part in message.with_new_parts(before):
                     self._update(part, now)
-                    out += self._members_changed(part, now) if isinstance(part, m.MembersChanged) else []
+                    if isinstance(part, m.MembersChanged):
+                        out += self._members_changed(part, now)
                 return out
             case _, m.Request():
                 return self._requests.add(message)
@@ -204,7 +206,8 @@ class Mesh(Scheduled):
     def _interface_ready(self, ready: m.InterfaceReady, now: float) -> list[Message]:
         stored = replace(self._committer.stored, interface=ready.interface)
         # While another process occupies the mesh's own port, the fallback port is not saved.
-        if ready.occupied_port != stored.listen_port or not ready.occupied_port:
+        uses_fallback_port = bool(ready.occupied_port) and ready.occupied_port == stored.listen_port
+        if not uses_fallback_port:
             stored = replace(stored, listen_port=ready.listen_port)
         self._committer.stored = stored
         if self._token is None:

@@ -36,7 +36,7 @@ D = TypeVar("D", bound=AdminDocument)
 
 
 class MemberDirectory:
-    """`own` is the key of this node."""
+    """The member table of one mesh, as the node `own` sees it."""
 
     def __init__(self, own: NodeKey, mesh: str, mesh_name: str) -> None:
         self.own = own
@@ -62,6 +62,7 @@ class MemberDirectory:
         """The state that is derived from the mesh's documents."""
         self._credentials: Mapping[bytes, CertifiedNode] = {}
         self._tallies: tuple[Tally, ...] = ()
+        """Signed counts of token uses, which include ephemeral members that were garbage-collected."""
         self._records: Mapping[NodeKey, Record] = {}
 
     def update(self, message: Message) -> None:
@@ -120,18 +121,18 @@ class MemberDirectory:
         These inviters come first, unless the endpoint is a private address that the inviter publishes anyway: a saved
         copy of that address may soon belong to another host.
         """
-        first = []
+        inviters = []
         for curve, endpoint in (code_endpoints or {}).items():
             holder = self.members.holder(curve)
             if holder is None:
                 continue
             published = self.members[holder].record.gossip
             if not is_private(endpoint.host) or all(endpoint.host != each.host for each in published):
-                first.append(Contact(curve, published, endpoint))
-        listed = {contact.curve for contact in first}
+                inviters.append(Contact(curve, published, endpoint))
+        listed = {contact.curve for contact in inviters}
         in_order = chain(self._live_peers(), self._peers(lambda member: not self._seems_alive(member)))
         peers = (contact for contact in in_order if contact.curve not in listed)
-        return (*first, *islice(peers, limit - len(first)))
+        return (*inviters, *islice(peers, limit - len(inviters)))
 
     def live_contacts(self, limit: int) -> tuple[Contact, ...]:
         """The contacts of at most `limit` peers that seem to be alive."""
@@ -149,6 +150,7 @@ class MemberDirectory:
                 yield Contact(member.certified.curve, member.record.gossip)
 
     def _seems_alive(self, member: Member) -> bool:
+        """After a start all members count as up, so this also excludes those that had failed before it."""
         return self.is_up(member.key) and member.key[:PREFIX_BYTES] not in self.dead_before_start
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
@@ -192,8 +194,6 @@ class MemberDirectory:
     def is_hidden(self, node: NodeKey) -> bool:
         return node in self.with_hidden and node not in self.members
 
-    # Mapping admin keys to nodes.
-
     def certificates_of(self, admin: AdminCertificate) -> frozenset[bytes]:
         """The hashes of all certificates that this admin's key ever had."""
         issuers = self.issuers.items()
@@ -219,5 +219,6 @@ class MemberDirectory:
 
     def founder(self) -> NodeKey | None:
         """The node that created the mesh, if it is still an admin and a member."""
+        # Only the founder's admin key differs from its node key.
         holders = ((admin, self.holder(admin)) for admin in self.admins)
         return next((holder.key for admin, holder in holders if holder is not None and holder.key != admin.key), None)

@@ -1,7 +1,7 @@
-"""Records since when each failed member is offline, for `members` and for `forget --dead-for`.
+"""Records when each member failed, for `members` and for `forget --dead-for`.
 
-The time is when this node's failure detector pruned the member. It is saved in the mesh's files. After a restart all
-members count as alive. A member that is then pruned without having been seen gets its saved time back.
+A member has failed ("dead" in field names) when this node's failure detector prunes it. The time is saved on disk.
+After a restart all members count as alive. One that is then pruned without having been seen gets its saved time back.
 
 A failure is *observed* (`witnessed_deaths` on disk) if this node saw the member alive just before. Only then is the
 time also the member's "last seen" time. Otherwise the member may have failed long ago, while this node was off.
@@ -26,11 +26,13 @@ SAVE_INTERVAL_SECONDS = 1.0
 SAVED_PER_SECOND = 50
 """The average number of entries written per second. A long list is therefore saved less often."""
 MAX_SAVED = 20_000
+"""The limit for saved failure times. The oldest are kept."""
 MAX_SAVED_OBSERVED = 5_000
+"""The limit for saved failures that are marked as observed. The newest keep the mark."""
 
 
 class FailureTimes(Behaviour):
-    """Keeps `directory.dead_since` and `directory.dead_before_start` up to date."""
+    """A background task that maintains `dead_since` and `dead_before_start` in the `MemberDirectory`."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
@@ -82,9 +84,10 @@ class FailureTimes(Behaviour):
     def _save(self, now: float) -> None:
         directory, committer = self._directory, self._context.committer
         times = directory.dead_before_start | {node[:PREFIX_BYTES]: at for node, at in directory.dead_since.items()}
-        oldest = tuple(sorted(times.items(), key=lambda entry: entry[::-1])[:MAX_SAVED])
+        oldest_first = sorted(times, key=lambda prefix: (times[prefix], prefix))[:MAX_SAVED]
+        saved = tuple((prefix, times[prefix]) for prefix in oldest_first)
         self._save_at = None
-        self._no_save_before = now + max(SAVE_INTERVAL_SECONDS, len(oldest) / SAVED_PER_SECOND)
-        observed = tuple(prefix for prefix, _ in oldest if prefix in self._observed)[-MAX_SAVED_OBSERVED:]
-        if (oldest, observed) != (committer.stored.dead_since, committer.stored.witnessed_deaths):
-            committer.commit(Change(files=replace(committer.stored, dead_since=oldest, witnessed_deaths=observed)))
+        self._no_save_before = now + max(SAVE_INTERVAL_SECONDS, len(saved) / SAVED_PER_SECOND)
+        observed = tuple(prefix for prefix in oldest_first if prefix in self._observed)[-MAX_SAVED_OBSERVED:]
+        if (saved, observed) != (committer.stored.dead_since, committer.stored.witnessed_deaths):
+            committer.commit(Change(files=replace(committer.stored, dead_since=saved, witnessed_deaths=observed)))

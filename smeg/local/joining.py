@@ -75,8 +75,8 @@ class JoinResult(Struct, frozen=True):
 
 
 class JoinHandshake:
-    """The handshake is over when `result` or `problem` is set. `grant` has the permissions to request, which are at
-    most those of the invitation. `wall` is in Unix seconds."""
+    """Asks contacts for admission with the permissions in `grant`, until `result` or `problem` is set. `wall` is in
+    Unix seconds."""
 
     def __init__(self, token: Token, keys: JoinKeys, grant: Grant, verifier: Verifier, now: float, wall: int) -> None:
         self.result: JoinResult | None = None
@@ -179,9 +179,11 @@ class JoinHandshake:
     def _add_document(self, raw: bytes) -> None:
         parsed = self._verifier.read(raw)
         if isinstance(parsed, SettingPart):
+            # The only setting that a contact sends is the access rules.
             admin = self._received_certificates.get(parsed.by)
             self._rules += [admin.document.raw, raw] if admin is not None else [raw]
         elif isinstance(parsed, Remove) and parsed.serial <= self._highest_serial:
+            # A leave or an eviction has ended an earlier membership.
             self._ended_serial = parsed.serial
         match parsed:
             case Record() | Leave() | Annex():

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
 from ipaddress import IPv6Address, ip_address
+from typing import NamedTuple
 
 from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -18,7 +19,7 @@ from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.membership.device_names import Devices, describe_device, device_candidates
-from smeg.model.devices.device_list import Listing
+from smeg.model.devices.device_list import Device
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
@@ -42,6 +43,11 @@ class _Rank(IntEnum):
     GONE = 3
 
 
+class FoundDevice(NamedTuple):
+    primary_peer: NodeKey
+    device: Device
+
+
 def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
     """All nodes and admin keys that a text matches, including forgotten and former nodes. Raises `LocalError` if the
     text is a former member's name that happens to be a prefix of another node's id."""
@@ -57,8 +63,8 @@ def find_node(directory: MemberDirectory, text: str) -> NodeKey:
     return found[0]
 
 
-def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
-    """Like `find_node`, or a device with the peer that has added it. Raises `LocalError`."""
+def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevice:
+    """Like `find_node`, but the text may also name a device. Raises `LocalError`."""
     directory = context.directory
     devices = context.facts.devices
     candidates: list[Candidate[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
@@ -69,21 +75,22 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     if not isinstance(found[0], IPv6Address):
         return found[0]
     serving, device = devices[found[0]]
-    return device.primary_peer or serving, device
+    return FoundDevice(device.primary_peer or serving, device)
 
 
 @handles(IDENTIFY)
 def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefixMatch]:
     directory, text = context.directory, arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
-    if isinstance(node, tuple) or node == directory.own or _has_name(directory, node, text):
+    if isinstance(node, FoundDevice) or node == directory.own or _has_name(directory, node, text):
         return Change(response={"by_prefix": None})
     member = directory.all_members().get(node) or directory.forgotten.get(node)
     return Change(response={"by_prefix": {"node": node_id(node), "name": member.record.name if member else ""}})
 
 
 def find_member(directory: MemberDirectory, text: str) -> Member:
-    """The member that a text names, even if it is hidden or quarantined. Raises `LocalError`."""
+    """The member that a text names, even a hidden one or one that joined with an overused token. Raises
+    `LocalError`."""
     return as_member(directory, text, find_node(directory, text))
 
 

@@ -5,8 +5,8 @@ gossiped to every member, so changes in quick succession are batched.
 
 A *conflict* is a newer document of this node that this daemon has not written. A second daemon may then be running with
 a copy of the state folder, and the two would supersede each other's documents for ever. So this node backs off
-exponentially and reports a problem, until one daemon pauses (`identity/duplicate_identity.py`). Release 1.3 and older
-never pause.
+exponentially and reports a problem, until one daemon steps down (`identity/duplicate_identity.py`), which release 1.3
+and older never do.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Publisher:
         self._next_record_at = 0.0
         self.annexes = OwnAnnexes(self._mesh, directory.own, identity)
         self.paused = False
-        """Set while a node that was restored from a backup catches up (`identity/backup_recovery.py`)."""
+        """Nothing is signed while a node that was restored from a backup catches up (`identity/backup_recovery.py`)."""
 
     @property
     def writer(self) -> OwnRecordWriter:
@@ -106,6 +106,7 @@ class Publisher:
                 self._writer.supersede(self.record)
                 self._conflicts.end()
             case m.RecordUpkeep() if self._writer is not None:
+                # A renewed lease for an ephemeral member, or a new signed count of token uses.
                 self._writer.set_expiry_and_tally(message.lease_end, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
@@ -114,23 +115,29 @@ class Publisher:
                     self._conflicts.note_conflict(now)
 
     def act(self, schedule: Schedule) -> None:
-        writer, now = self.writer, schedule.now
-        members, is_catching_up = self._directory.members, self._directory.is_catching_up
-        name = writer.wanted.name
-        earlier_holders = self._name_check.poll(name, members, schedule, is_catching_up, self._directory.absent)
-        if earlier_holders is not None:
-            writer.set_earlier_holders(earlier_holders)
+        self._check_name(schedule)
         # The annexes come first, because the next record may invalidate the annexes that they replace.
-        has_unsigned_bodies = self.annexes.has_unsigned_bodies
-        if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.sign_if_changed(now)):
-            self._committer.commit_annexes(annexes, blocks_commands=has_unsigned_bodies)
+        self._publish_annexes(schedule)
+        if schedule.is_due(self._record_at()):
+            self._committer.commit(Change(documents=(self.sign_record(),), retry=True, blocks_commands=False))
+            self._next_record_at = schedule.now + RECORD_INTERVAL
+        self._conflicts.act(schedule)
+
+    def _check_name(self, schedule: Schedule) -> None:
+        """List in the record the members that had this node's name first."""
+        directory, name = self._directory, self.writer.wanted.name
+        holders = self._name_check.poll(name, directory.members, schedule, directory.is_catching_up, directory.absent)
+        if holders is not None:
+            self.writer.set_earlier_holders(holders)
+
+    def _publish_annexes(self, schedule: Schedule) -> None:
+        # Commands wait for annexes with new contents, but not for those that are only signed again.
+        has_new_contents = self.annexes.has_unsigned_bodies
+        if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.sign_if_changed(schedule.now)):
+            self._committer.commit_annexes(annexes, blocks_commands=has_new_contents)
         elif not self.annexes.has_changes and not self._has_to_wait():
             # Commands that cancel each other leave no annexes to wait for.
             self._committer.reply_without_annexes()
-        if schedule.is_due(self._record_at()):
-            self._committer.commit(Change(documents=(self.sign_record(),), retry=True, blocks_commands=False))
-            self._next_record_at = now + RECORD_INTERVAL
-        self._conflicts.act(schedule)
 
     def is_about_to_sign_annexes(self, now: float) -> bool:
         """Whether changed annexes wait to be signed, and neither a failed write nor a conflict delays that."""
@@ -156,10 +163,10 @@ class Publisher:
 
 
 class ConflictBackoff:
-    """Delays publishing after conflicts, and reports the second daemon. `name` is the name of the mesh."""
+    """Delays publishing after conflicts, and reports the second daemon."""
 
-    def __init__(self, name: str) -> None:
-        self._name = name
+    def __init__(self, mesh_name: str) -> None:
+        self._mesh_name = mesh_name
         self._startup_ends_at: float | None = None
         self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_DURATION)
         self._last_conflict_at: float | None = None
@@ -179,7 +186,7 @@ class ConflictBackoff:
         self.paused_until = now + self._backoff.failed(now)
 
     def end(self) -> None:
-        """Clear the conflict, because the other daemon has paused."""
+        """Clear the conflict, because the other daemon has stepped down."""
         self._last_conflict_at, self.paused_until = None, 0.0
 
     def act(self, schedule: Schedule) -> None:
@@ -189,5 +196,5 @@ class ConflictBackoff:
     def problems(self) -> list[Problem]:
         if self._last_conflict_at is None or not self.is_past_startup(self._last_conflict_at):
             return []
-        message = f"another daemon publishes documents in {self._name} with the keys of this node"
+        message = f"another daemon publishes documents in {self._mesh_name} with the keys of this node"
         return [DUPLICATE_IDENTITY.problem(message)]

@@ -54,14 +54,18 @@ def contents_of(record: Record) -> OwnRecord:
     )
 
 
+def _random_jump(random: Random) -> int:
+    return COUNTER_JUMP * random.randint(1, 1000)
+
+
 def sign_with_counter_jump(record: Record, identity: Secret, random: Random) -> Document:
     """Re-sign a record with a counter far above any that its node may have used since."""
-    counter = record.counter + COUNTER_JUMP * random.randint(1, 1000)
+    counter = record.counter + _random_jump(random)
     return seal_record(record.mesh, contents_of(record), counter, record.credential, identity, record.node)
 
 
 class OwnRecordWriter:
-    """`wanted` has the contents for the next record. `certified` is this node as its certificate chain describes it."""
+    """Collects the `wanted` contents of the next record, and signs it under the certificate chain `certified`."""
 
     def __init__(self, mesh: str, identity: Secret, wanted: OwnRecord, certified: CertifiedNode) -> None:
         self._mesh = mesh
@@ -102,7 +106,7 @@ class OwnRecordWriter:
 
     def resume_without_record(self, random: Random) -> None:
         """Continue after the previous record was lost with the database."""
-        self.counter = COUNTER_JUMP * random.randint(1, 1000)
+        self.counter = _random_jump(random)
 
     @property
     def floor(self) -> int:
@@ -132,8 +136,10 @@ class OwnRecordWriter:
 
     def has_changed_relay(self) -> bool:
         """Whether the newest record names a relay that this node no longer uses."""
-        published_relay = self.record.via[:1] if self.record is not None else ()
-        return bool(published_relay) and published_relay != self._wanted.via[:1]
+        if self.record is None or not self.record.via:
+            return False
+        published_relay, wanted_relay = self.record.via[0], next(iter(self._wanted.via), None)
+        return published_relay != wanted_relay
 
     def sign_if_changed(self) -> Document | None:
         """The next record, if the contents have changed."""

@@ -6,7 +6,7 @@ The configuration may name another zone instead of `smeg`.
 |---|---|
 | `LABEL.MESH.smeg` | AAAA; TXT with the description |
 | `LABEL.MESH.smeg`, while the mesh has IPv4 | A |
-| `192-168-1-20.SITE.MESH.smeg` | A of a host in a shared subnet |
+| `192-168-1-20.SITE.MESH.smeg` | A of a host in the shared subnet at the location SITE |
 | `DEVICE.MESH.smeg`, `DEVICE.LABEL.MESH.smeg` | AAAA and A of a device; LABEL is its peer |
 | `_SERVICE._PROTOCOL.LABEL.MESH.smeg` | SRV; TXT with the texts of the service |
 | `_SERVICE._PROTOCOL.MESH.smeg` | SRV of all members that offer the service |
@@ -44,6 +44,8 @@ _ADDRESS_LABELS = 32
 """Labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
 _PREFIX_LABELS = 16
 """Labels of a mesh's prefix."""
+_IPV4_ZONE_LABELS = 4
+"""Labels of the zone of a /16: `B.A.in-addr.arpa`."""
 _MAX_TXT_STRING = 255
 """Bytes of one string of a TXT record."""
 
@@ -85,7 +87,7 @@ class LookupResult(Struct, frozen=True):
 
 
 class Zone(ZoneMeshes):
-    """`addresses` are those of the server itself."""
+    """Answers lookups in all zones, for a DNS server that listens at `addresses`."""
 
     def __init__(
         self, addresses: Iterable[IPv4Address | IPv6Address], apex: Name = APEX, for_devices: bool = False
@@ -99,17 +101,15 @@ class Zone(ZoneMeshes):
             return self._find_external(mesh_id, name)
         if name[-len(self.apex) :] == self.apex:
             return self._find_by_name(name[: -len(self.apex)])
-        if name[-2:] == _REVERSE_IPV6:
-            return self._reverse_ipv6(name[:-2])
-        return self._reverse_ipv4(name) if name[-2:] == _REVERSE_IPV4 else None
+        if name[-len(_REVERSE_IPV6) :] == _REVERSE_IPV6:
+            return self._reverse_ipv6(name[: -len(_REVERSE_IPV6)])
+        return self._reverse_ipv4(name) if name[-len(_REVERSE_IPV4) :] == _REVERSE_IPV4 else None
 
     def reverse_zones(self, mesh: str) -> tuple[str, ...]:
         """The zones with the names of a mesh's addresses. Other networks may have the same private IPv4 addresses, so
         the zone for IPv4 belongs to the mesh only while this host routes these addresses into the mesh."""
         ipv6, network = dotted(reverse_zone(overlay_prefix(mesh))), self._routed_ipv4.get(mesh)
         return (ipv6,) if network is None else (ipv6, dotted(_reverse_ipv4_zone(network)))
-
-    # Forward look-ups.
 
     def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
         mesh, record = self.started.get(mesh_id), self.external.find(dotted(name))
@@ -129,10 +129,11 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex)
             case (label, last) if last == SHORT_LABEL:
                 return self._short_name(label)
-        mesh = self._mesh_named(name[-1])
+        in_mesh, mesh_label = name[:-1], name[-1]
+        mesh = self._mesh_named(mesh_label)
         if mesh is None:
             return LookupResult(self.apex, exists=False)
-        return replace(self._find_in_mesh(mesh, name[:-1]), apex=(name[-1], *self.apex))
+        return replace(self._find_in_mesh(mesh, in_mesh), apex=(mesh_label, *self.apex))
 
     def _short_name(self, label: str) -> LookupResult:
         mesh = self.started.get(self._short_names.get(label, ""))
@@ -162,7 +163,7 @@ class Zone(ZoneMeshes):
             case (_,) if is_test_name(name):
                 return self._with_addresses(mesh.own_addresses)
             case (label,) if label in ("_tcp", "_udp"):
-                return LookupResult(self.apex, exists=label[1:] in index.protocols())
+                return LookupResult(self.apex, exists=label.removeprefix("_") in index.protocols())
             case (label,):
                 if keys := index.members_named(label):
                     return self._member_records(mesh, keys)
@@ -213,8 +214,6 @@ class Zone(ZoneMeshes):
         additional = {target: index.members[key].address for key, target in targets.items()}
         return LookupResult(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
 
-    # Reverse look-ups.
-
     def _reverse_ipv6(self, name: Name) -> LookupResult | None:
         digits = "".join(reversed(name))
         apex = (*name[-_PREFIX_LABELS:], *_REVERSE_IPV6)
@@ -236,7 +235,7 @@ class Zone(ZoneMeshes):
 
     def _reverse_ipv4(self, name: Name) -> LookupResult | None:
         """Outside the `reverse_zones`, each address in use is a zone of its own."""
-        apex = name[-4:]
+        apex = name[-_IPV4_ZONE_LABELS:]
         for mesh_id, network in self._routed_ipv4.items():
             if mesh_id in self.started and _reverse_ipv4_zone(network) == apex:
                 if name == apex:
@@ -248,7 +247,7 @@ class Zone(ZoneMeshes):
 
     def _ipv4_ptr_record(self, meshes: Iterable[NamedMesh], name: Name, apex: Name) -> LookupResult | None:
         try:
-            address = IPv4Address(dotted(name[-3::-1]))
+            address = IPv4Address(dotted(name[: -len(_REVERSE_IPV4)][::-1]))
         except ValueError:
             return None
         return next(filter(None, (self._ptr_record(mesh, address, apex) for mesh in meshes)), None)

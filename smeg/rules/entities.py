@@ -1,6 +1,7 @@
 """Lists the entities that access rules refer to: members, devices, shared subnets, other meshes and the internet.
 
-A shared IPv4 subnet has a *site* label, and a mapped subnet (1:1 NAT) in case two sites use the same addresses.
+A shared IPv4 subnet has a *site*, the label of its location. Two sites may use the same *real* prefix, so the subnet
+also has a *mapped* prefix (1:1 NAT). `MeshFacts` is the state that follows from a mesh's signed documents.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ Network = IPv4Network | IPv6Network
 ID_LENGTH = 13
 """Characters of a node's id by which signed rules name it: 65 bits."""
 MAX_SHOWN = 4
-"""Names in a list for users."""
+"""The most names that a message lists."""
 
 
 class Kind(Enum):
@@ -76,6 +77,16 @@ class Entity(Struct, frozen=True):
         return node in self.via or node == self.standby
 
     @property
+    def real_prefix(self) -> Network:
+        """The prefix of a subnet on its own LAN, or the IPv6 address of a member or device."""
+        return self.networks[0]
+
+    @property
+    def routed_networks(self) -> tuple[Network, ...]:
+        """The addresses by which members reach the entity. A shadowed subnet is reached only by its mapped prefix."""
+        return self.networks[1:] if self.is_shadowed else self.networks
+
+    @property
     def can_initiate(self) -> bool:
         """Whether the entity can open connections. Hosts in shared IPv4 subnets need `both_ways`."""
         return self.both_ways or any(isinstance(network, IPv6Network) for network in self.networks)
@@ -114,8 +125,8 @@ class KnownEntities:
     def update(self, facts: MeshFacts) -> None:
         before, self._facts = self._facts, facts
         members, annexes, network, numbers = facts.members, facts.annexes, facts.network, facts.numbers.kept
-        # The old address of a member that has rotated its key expires with time.
         renumbered = changed_keys(before.numbers.kept, numbers)
+        # The old address of a member that has rotated its key expires with time.
         changed = members.changed_since(before.members).union(renumbered, members.rekeyed)
         if (network, facts.settings.tag_documents) != (before.network, before.settings.tag_documents):
             changed.update(members.table)
@@ -123,11 +134,12 @@ class KnownEntities:
         entities: dict[NodeKey, Entity | None] = dict.fromkeys(changed)
         mesh_networks = overlay_prefix(facts.mesh), network
         for key, member in present.items():
+            ipv4_addresses = (IPv4Network(network[number]),) if (number := numbers.get(key)) else ()
             entities[key] = Entity(
                 Kind.MEMBER,
                 node_id(key)[:ID_LENGTH],
                 member.record.name,
-                (*_addresses(facts.mesh, member, facts.wall), *_ipv4(network, numbers.get(key, 0))),
+                (*_addresses(facts.mesh, member, facts.wall), *ipv4_addresses),
                 frozenset((key,)),
                 member.record.profile.alias,
                 facts.settings.tags_of(member),
@@ -144,9 +156,9 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
     taken = set(ipv4_by_device.values())
     for address, (peer, device) in facts.devices.items():
         ipv4_address, primary = ipv4_by_device.get(address), device.primary_peer or peer
-        # Only the device's peer sees the IPv4 address derived from its key. Other members see the address of the peer
-        # instead.
-        if device.details is None and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
+        # Devices from `export --static` have no details. Only their peer sees the IPv4 address derived from their key.
+        is_masqueraded = device.details is None
+        if is_masqueraded and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
             ipv4_address = hashed
         yield Entity(
             Kind.DEVICE,
@@ -156,21 +168,18 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
             frozenset((peer,)),
             f"{device.name}.{members[primary].record.name}",
             tags_of_device(primary, device, facts.settings.merged_states),
-            is_masqueraded=device.details is None,
+            is_masqueraded=is_masqueraded,
             has_default_route=device.details is not None and device.details.exit,
             standby=backup_peer_of(device, members) if peer == primary else primary,
         )
 
 
 def _addresses(mesh: str, member: Member, wall: int) -> Iterable[IPv6Network]:
+    """A member's IPv6 address, and its old one during a key rotation. `wall` is in Unix seconds."""
     yield IPv6Network(member.address)
     former = member.certified.former
     if former is not None and former.until > wall:
         yield IPv6Network(overlay_address(mesh, former.wireguard))
-
-
-def _ipv4(mesh: IPv4Network, number: int) -> tuple[IPv4Network, ...]:
-    return (IPv4Network(mesh[number]),) if number else ()
 
 
 def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
@@ -203,7 +212,7 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
     whole = {(entity.site, entity.networks) for entity in shared}
     parts: dict[tuple[str, tuple[Network, ...]], Entity] = {}
     by_address = NetworkIndex((each, (i, each)) for i, entity in enumerate(shared) for each in entity.networks)
-    by_name = NetworkIndex((entity.networks[0], entity) for entity in shared)
+    by_name = NetworkIndex((entity.real_prefix, entity) for entity in shared)
     reserved = reserved_networks(known)
     for network, name in named.items():
         if network in taken:
@@ -231,9 +240,10 @@ def _parts(
         narrower = [(other, each) for other, each in supernets if each.prefixlen > whole.prefixlen]
         if any(contains(each, network) for each in reserved_overlaps(whole, reserved)):
             continue
-        if any(each != other.networks[0] for other, each in narrower):
+        if any(each != other.real_prefix for other, each in narrower):
             continue
-        is_fallback = bool(narrower) and len(entity.networks) == 1
+        has_mapped_prefix = len(entity.networks) > 1
+        is_fallback = bool(narrower) and not has_mapped_prefix
         if is_fallback and any(other.via & entity.via for other, _ in narrower):
             continue
         networks = _part(entity, network)

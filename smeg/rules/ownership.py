@@ -34,7 +34,7 @@ class Ownership:
         """The networks of other entities that take addresses away from this network of `entity`."""
         if entity.kind not in (Kind.NETWORK, Kind.OUTSIDE):
             return
-        is_unmapped, is_local = network == entity.networks[0], not entity.via.isdisjoint(viewers)
+        is_unmapped, is_local = network == entity.real_prefix, not entity.via.isdisjoint(viewers)
         if is_unmapped and entity.is_shadowed and not is_local:
             yield network
         around = self._subnets.around(network)
@@ -43,7 +43,7 @@ class Ownership:
         whole = next((each for each, subnet in around if (subnet.site, subnet.via) == location), network)
         yield from reserved_overlaps(whole, self._reserved)
         for other, subnet in (*around, *self._subnets.inside(network)):
-            wins_tie = other != subnet.networks[0] or (not is_local and not subnet.via.isdisjoint(viewers))
+            wins_tie = other != subnet.real_prefix or (not is_local and not subnet.via.isdisjoint(viewers))
             if other.prefixlen > whole.prefixlen or (other == whole and is_unmapped and wins_tie):
                 yield other
 

@@ -37,7 +37,7 @@ MAX_TEXT = 256 * 1024
 MAX_RULES = 2000
 MAX_GROUPS = 1000
 MAX_DEPTH = 16
-"""The nesting depth of groups."""
+"""The limit for the nesting of groups."""
 ALL = "all"
 INTERNET = "internet"
 PREFIXES = "tag:", "site:", "mesh:"
@@ -54,7 +54,7 @@ _TEST_KEYS = ("from", "to", "port", "reach")
 class Rule(Struct, frozen=True):
     line: int
     last: int
-    """The last line of the rule."""
+    """The last line of the rule in the file."""
     sources: tuple[str, ...]
     destinations: tuple[str, ...]
     services: Services = EVERYTHING
@@ -112,9 +112,12 @@ class RulesParser(YamlReader):
         return Rules(allow, groups, tests, version, self._lines, self._group_lines)
 
     def _groups(self, entries: Entries) -> Iterator[tuple[str, tuple[str, ...]]]:
-        if "groups" not in entries or is_empty(entries["groups"][1]):
+        if "groups" not in entries:
             return
-        found = self._entries(entries["groups"][1], "groups", "a mapping: a group's name, then who is in it")
+        groups_line, groups_node = entries["groups"]
+        if is_empty(groups_node):
+            return
+        found = self._entries(groups_node, "groups", "a mapping: a group's name, then who is in it")
         for name, (line, node) in list(found.items())[:MAX_GROUPS]:
             try:
                 group = label(name)
@@ -130,7 +133,7 @@ class RulesParser(YamlReader):
             self._group_lines[group] = line
             yield group, self._names(node, f"groups.{group}")
         if len(found) > MAX_GROUPS:
-            self.add_mistake(entries["groups"][0], "groups", f"has {len(found)} groups", f"at most {MAX_GROUPS}")
+            self.add_mistake(groups_line, "groups", f"has {len(found)} groups", f"at most {MAX_GROUPS}")
 
     def _rule(self, node: Node) -> Iterator[Rule]:
         """Parse one rule. Yields nothing after any error, because the rule would allow more without the faulty part."""
@@ -140,17 +143,17 @@ class RulesParser(YamlReader):
         if not entries:
             expected = "from, to or ports; `from: all` allows everything"
             self.add_mistake(line, "allow", "has a rule without a field", expected)
-        sources = self._names(entries["from"][1], "from") if "from" in entries else (ALL,)
-        destinations = self._names(entries["to"][1], "to") if "to" in entries else (ALL, INTERNET)
+        lines = {key: key_line for key, (key_line, _) in entries.items()}
+        values = {key: value for key, (_, value) in entries.items()}
+        sources = self._names(values["from"], "from") if "from" in values else (ALL,)
+        destinations = self._names(values["to"], "to") if "to" in values else (ALL, INTERNET)
         if any(name.startswith("mesh:") for name in destinations):
             expected = "a rule with `from: mesh:NAME` in the rules of that mesh"
-            self.add_mistake(entries["to"][0], "to", "is another mesh", expected)
+            self.add_mistake(lines["to"], "to", "is another mesh", expected)
         if INTERNET in sources:
             mistake = "is internet, which cannot connect to a mesh"
-            self.add_mistake(entries["from"][0], "from", mistake, "members, groups or networks")
-        services = EVERYTHING
-        if "ports" in entries:
-            services = union(self._services(entries["ports"][1]))
+            self.add_mistake(lines["from"], "from", mistake, "members, groups or networks")
+        services = union(self._services(values["ports"])) if "ports" in values else EVERYTHING
         if len(self.mistakes) == before:
             yield Rule(line, max(line, _last_line(node)), sources, destinations, services)
 
@@ -161,18 +164,19 @@ class RulesParser(YamlReader):
         if missing and entries:
             example = "{from: ada, to: web-1, port: 22, reach: yes}"
             self.add_mistake(line, "tests", f"has a test without {missing[0]}", example)
-        sides = [
-            name
-            for key in ("from", "to")
-            if key in entries
-            for name in self._value(entries[key][1], key, _NAMES, self._name_reader(entries[key][0]))
-        ]
-        ports = list(self._optional_value(entries, "port", _PORTS, read_service))
-        reach = list(self._optional_value(entries, "reach", "yes or no", read_boolean))
-        if len(sides) == 2 and reach:
-            services = ports[0] if ports else EVERYTHING
+        source, destination = self._test_side(entries, "from"), self._test_side(entries, "to")
+        services = next(self._optional_value(entries, "port", _PORTS, read_service), EVERYTHING)
+        reach = next(self._optional_value(entries, "reach", "yes or no", read_boolean), None)
+        if source is not None and destination is not None and reach is not None:
             assert isinstance(services, tuple)
-            yield Test(line, str(sides[0]), str(sides[1]), services, reach[0] is True)
+            yield Test(line, str(source), str(destination), services, reach is True)
+
+    def _test_side(self, entries: Entries, key: str) -> object | None:
+        """The name under `from` or `to`. None if it is missing or invalid."""
+        if key not in entries:
+            return None
+        line, node = entries[key]
+        return next(self._value(node, key, _NAMES, self._name_reader(line)), None)
 
     def _check_nesting(self, groups: dict[str, tuple[str, ...]]) -> None:
         """Report and empty the groups that contain themselves. Nesting that is too deep is a signing error."""
@@ -210,13 +214,14 @@ class RulesParser(YamlReader):
             expected = f"{DID_YOU_MEAN} {similar[0]}?" if similar else f"one of {', '.join(keys)}"
             if name.lower() in ("deny", "block", "drop", "reject", "except", "exclude", "not"):
                 expected = "only what is allowed, because everything else is refused"
-            self.add_mistake(entries.pop(name)[0], where, f"has the unknown key {shown_key(name)}", expected)
+            line, _ = entries.pop(name)
+            self.add_mistake(line, where, f"has the unknown key {shown_key(name)}", expected)
         return entries
 
     def _list(self, entries: Entries, name: str) -> list[Node]:
-        if name not in entries or is_empty(entries[name][1]):
+        line, node = entries.get(name, (0, None))
+        if node is None or is_empty(node):
             return []
-        line, node = entries[name]
         if not isinstance(node, SequenceNode):
             self.add_mistake(line, name, "is not a list", "a `-` before each entry")
             return []
@@ -248,7 +253,8 @@ class RulesParser(YamlReader):
         self, entries: Entries, name: str, expected: str, check: Callable[[str], object]
     ) -> Iterator[object]:
         if name in entries:
-            yield from self._value(entries[name][1], name, expected, lambda text: check(text or ""))
+            _, node = entries[name]
+            yield from self._value(node, name, expected, lambda text: check(text or ""))
 
     def _name_reader(self, line: int) -> Callable[[str | None], str]:
         """Returns a function that parses a name, and records the first line that uses it."""

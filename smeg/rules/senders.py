@@ -13,9 +13,10 @@ from collections.abc import Collection, Iterable
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.rules.access import Access, Sources, Target, indexes
+from smeg.rules.access import Access, indexes
 from smeg.rules.entities import Kind, Network
 from smeg.rules.services import EVERYTHING, Service
+from smeg.rules.targets import Sources, Target
 
 
 class Senders(Struct, frozen=True):

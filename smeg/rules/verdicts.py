@@ -3,17 +3,19 @@
 The packet filter sees addresses, not names. `Evaluator` adds the consequences to the name-based `Access`:
 
 - An address belongs to one member, device or shared subnet (`ownership.py`). Other public addresses are the internet.
-- A source has the access of its owner, and of every named part of the owner that contains its address.
+- A source has the access of its owner, and of every *part* (a narrower prefix in the rules) that contains its address.
 - A host always reaches itself, its devices and the subnets that it shares. A device always reaches its peer's DNS.
 
-A tag, a site or a private network that nobody has yet is evaluated as a *placeholder* entity with only that attribute.
+A *site* is the location of a shared subnet. If two sites have the same prefix, the mesh routes it to one. The other is
+*shadowed*, and only reached by its mapped prefix (1:1 NAT). An entity's `via` are the members that route to it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cached_property
+from functools import cached_property, reduce
 from ipaddress import IPv6Network
+from operator import or_
 
 from msgspec import Struct
 
@@ -23,7 +25,7 @@ from smeg.replacing import replace
 from smeg.rules.access import DNS, Access, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
 from smeg.rules.network_index import NetworkIndex
-from smeg.rules.parser import ALL, INTERNET, Rule
+from smeg.rules.parser import ALL, Rule
 from smeg.rules.services import EVERYTHING, Services, intersection, union
 
 
@@ -48,15 +50,28 @@ class Verdict(Struct, frozen=True):
     note: str = ""
 
 
+class _Prefix(Struct, frozen=True):
+    """One network of an entity."""
+
+    entity: Entity
+    index: int
+    network: Network
+
+    def side_at(self, address: Network) -> Side:
+        return Side(self.entity, self.index, address)
+
+
 class Evaluator:
-    """`asked` are the canonical names that will be evaluated."""
+    """Resolves the canonical names in `asked` to sides, and judges connections between these. A tag, a site or a
+    private network that nobody has yet is evaluated as a *placeholder* entity with only that attribute."""
 
     def __init__(self, access: Access, asked: Iterable[str]) -> None:
         self._real_access = access
+        """Without the placeholders, which `_access` appends."""
         placeholders = [each for name in dict.fromkeys(access.leaves(asked)) for each in self._placeholder(name)]
         self._access = access.with_entities(placeholders) if placeholders else access
         self._entities = self._access.entities
-        self._real_mask = (1 << len(access.entities)) - 1
+        self._real_mask = access.all_entities
 
     def _placeholder(self, name: str) -> Iterator[Entity]:
         kind, _, value = name.partition(":")
@@ -66,8 +81,6 @@ class Evaluator:
             yield Entity(Kind.NETWORK, name, f"a network at {name}", site=value, both_ways=True)
         elif (network := as_network(name)) is not None and not has_public(network) and not self._sides_in(network):
             yield Entity(Kind.NETWORK, name, name, (network,), both_ways=True)
-
-    # From names to sides.
 
     def sides(self, name: str, is_source: bool) -> list[Side]:
         """The sources or the destinations that a name stands for."""
@@ -79,7 +92,8 @@ class Evaluator:
                 meshes = (each for each in self._access.networks_of(leaf) if is_source)
                 found += (Side(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
             else:
-                found += map(self.side, indexes(self._access.bitmap(leaf) & (self._real_mask if leaf == ALL else -1)))
+                access = self._real_access if leaf == ALL else self._access
+                found += map(self.side, indexes(access.bitmap(leaf)))
         return list(dict.fromkeys(found))
 
     def side(self, index: int) -> Side:
@@ -96,51 +110,40 @@ class Evaluator:
         if is_source and isinstance(network, IPv6Network):
             return [Side(Entity(Kind.OUTSIDE, str(network), str(network), (network,)), None), *found]
         if has_public(network):
-            internet = replace(self.side(self._access.bitmap(INTERNET).bit_length() - 1), address=network)
+            internet = replace(self.side(self._access.internet_index), address=network)
             return found if is_source else [internet, *found]
         placeholders = (self.side(i) for i in indexes(self._access.bitmap(str(network)) & ~self._real_mask))
         return found or [each for each in placeholders if each.entity.networks == (network,)]
 
     def _sides_in(self, network: Network) -> list[Side]:
         """The entity that contains a network, and the shared subnets in it."""
-        entities = self._real_access.entities
-        around = [Side(entities[i], i, network) for i in self._owner(network)]
-        inner = ((i, each) for i, each in self._routed.inside(network) if each != network)
-        found = [Side(entities[i], i, each) for i, each in inner if entities[i].kind is Kind.NETWORK]
-        if around:
-            # A shared subnet does not stand for other sites because their mapped subnets lie in it.
-            site = around[0].entity.site
-            found = [each for each in found if each.entity.site == site or each.address == each.entity.networks[0]]
-        return around + found
+        subnets = [each for each in self._routed.inside(network) if each.entity.kind is Kind.NETWORK]
+        inner = [each.side_at(each.network) for each in subnets if each.network != network]
+        if (owner := self._owner(network)) is None:
+            return inner
+        # A shared subnet does not stand for other sites because their mapped subnets lie in it.
+        inner = [one for one in inner if one.entity.site == owner.entity.site or one.address == one.entity.real_prefix]
+        return [owner.side_at(network), *inner]
 
-    def _owner(self, network: Network) -> list[int]:
+    def _owner(self, network: Network) -> _Prefix | None:
         """The entity whose rules apply to packets for a network, if any. Longest-prefix routing selects a member, and
         that member applies the most specific of its own entities."""
-        entities = self._real_access.entities
-        routed = [i for i, _ in self._routed.around(network) if not entities[i].is_part]
-        if not routed or not self._real_access.ownership.owns(entities[routed[0]], network, ()):
-            return []
-        via = entities[routed[0]].via
-        own = [(i, each) for i, each in self._addresses.around(network) if entities[i].via & via]
-        first = min(own, key=lambda pair: (-pair[1].prefixlen, entities[pair[0]].id), default=(routed[0], network))
-        return [first[0]]
+        route = next((each for each in self._routed.around(network) if not each.entity.is_part), None)
+        if route is None or not self._real_access.ownership.owns(route.entity, network, ()):
+            return None
+        at_router = (each for each in self._prefixes.around(network) if each.entity.via & route.entity.via)
+        return min(at_router, key=lambda each: (-each.network.prefixlen, each.entity.id), default=route)
 
     @cached_property
-    def _addresses(self) -> NetworkIndex[tuple[int, Network]]:
+    def _prefixes(self) -> NetworkIndex[_Prefix]:
         entities = enumerate(self._real_access.entities)
-        return NetworkIndex((each, (i, each)) for i, entity in entities for each in entity.networks)
+        return NetworkIndex((each, _Prefix(entity, i, each)) for i, entity in entities for each in entity.networks)
 
     @cached_property
-    def _routed(self) -> NetworkIndex[tuple[int, Network]]:
-        """The addresses by which members reach entities."""
-        return NetworkIndex(
-            (each, (i, each))
-            for i, entity in enumerate(self._real_access.entities)
-            if entity.kind is not Kind.OUTSIDE
-            for each in entity.networks[entity.is_shadowed :]
-        )
-
-    # From sides to verdicts.
+    def _routed(self) -> NetworkIndex[_Prefix]:
+        """The prefixes by which members reach entities."""
+        in_mesh = ((i, one) for i, one in enumerate(self._real_access.entities) if one.kind is not Kind.OUTSIDE)
+        return NetworkIndex((each, _Prefix(one, i, each)) for i, one in in_mesh for each in one.routed_networks)
 
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
@@ -161,16 +164,15 @@ class Evaluator:
 
     def _destination_for(self, source: Entity, destination: Side) -> Side:
         """Redirect to the source's own site, if that has the same addresses as the destination's site."""
-        address, entities = destination.address, self._real_access.entities
+        address = destination.address
         if address is None or destination.entity.kind is not Kind.NETWORK or source.via & destination.entity.via:
             return destination
-        around = self._addresses.around(address)
-        candidates = ((entities[i], each) for i, each in around)
-        shares = [(entity, each) for entity, each in candidates if entity.kind is Kind.NETWORK and not entity.is_part]
-        if not any(share.via & source.via and each == shares[0][1] for share, each in shares):
+        around = self._prefixes.around(address)
+        subnets = [each for each in around if each.entity.kind is Kind.NETWORK and not each.entity.is_part]
+        longest = max((each.network.prefixlen for each in subnets), default=0)
+        if not any(each.entity.via & source.via and each.network.prefixlen == longest for each in subnets):
             return destination
-        own = next(i for i, _ in around if entities[i].via & source.via)
-        return Side(entities[own], own, address)
+        return next(each for each in around if each.entity.via & source.via).side_at(address)
 
     def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
         assert destination.index is not None
@@ -190,9 +192,9 @@ class Evaluator:
             found = 0 if source.index is None else 1 << source.index
             addresses = [each for each in source.entity.networks if ownership.owns(source.entity, each, viewers)]
         for address in addresses:
-            for index, _ in self._addresses.around(address):
-                if ownership.owns(self._entities[index], address, viewers):
-                    found |= 1 << index
+            for prefix in self._prefixes.around(address):
+                if ownership.owns(prefix.entity, address, viewers):
+                    found |= 1 << prefix.index
         return found
 
     @cached_property
@@ -212,16 +214,21 @@ class Evaluator:
             else:
                 others.append(source)
         for destination in destinations:
-            assert destination.index is not None
-            permitted = 0
-            for each in self._access.rules_to(destination.index):
-                permitted |= each.sources if intersection(each.rule.services, services) else 0
-            for key in destination.entity.via:
-                permitted |= self._members.get(key, 0) if allowed else 0
-            for source in (*map(self.side, indexes(batched & (permitted if allowed else ~permitted))), *others):
+            permitted = self._permitted_by_rules(destination, services)
+            # The destination's own members may be exempt from the rules.
+            exempt = sum(self._members.get(key, 0) for key in destination.entity.via)
+            candidates = batched & (permitted | exempt if allowed else ~permitted)
+            for source in (*map(self.side, indexes(candidates)), *others):
                 verdict = self.verdict(source, destination, services)
                 if verdict.allowed == allowed:
                     yield source, destination, verdict
+
+    def _permitted_by_rules(self, destination: Side, services: Services) -> int:
+        assert destination.index is not None
+        rules = (
+            each for each in self._access.rules_to(destination.index) if intersection(each.rule.services, services)
+        )
+        return reduce(or_, (each.sources for each in rules), 0)
 
     def _can_be_batched(self, entity: Entity) -> bool:
         """Whether this is a member that shares no subnet whose addresses the mesh routes to another site."""
@@ -236,8 +243,9 @@ def is_same_location(one: Entity, other: Entity) -> bool:
     """Whether packets between two entities never enter a tunnel, because one is the other or a part of it."""
     if not one.via or (one.kind, one.via, one.site) != (other.kind, other.via, other.site):
         return False
-    pairs = zip(one.networks[:1], other.networks[:1], strict=False)
-    return any(contains(first, second) or contains(second, first) for first, second in pairs)
+    if not one.networks or not other.networks:
+        return False
+    return contains(one.real_prefix, other.real_prefix) or contains(other.real_prefix, one.real_prefix)
 
 
 def _exemption(source: Entity, destination: Entity) -> str:

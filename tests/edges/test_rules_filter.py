@@ -16,8 +16,8 @@ from smeg.answers.access.connection_check import ConnectionCheck
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.host.nft_text import table_body
 from smeg.host.rules_filter import rules_filter
-from smeg.rules.access import targets
 from smeg.rules.senders import senders
+from smeg.rules.targets import targets
 from tests.daemons.lans import plug
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world, wait_for

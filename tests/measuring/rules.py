@@ -20,9 +20,9 @@ from smeg.edges.firewalls.nftables import replacement_script
 from smeg.host.nft_text import changed_elements, table_body
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.host_setup.host_plan import Filter
-from smeg.rules.access import targets
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind
 from smeg.rules.signed_rules import SignedRules
+from smeg.rules.targets import targets
 from tests.measuring.processes import speed
 from tests.measuring.programs import MESH as MESH_OF_DAEMONS
 from tests.measuring.programs import Smegmesh, ask

@@ -12,11 +12,11 @@ from random import Random
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.replacing import replace
-from smeg.rules.access import targets
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind, Network, contains
 from smeg.rules.senders import senders
 from smeg.rules.services import Service
 from smeg.rules.signed_rules import CheckedRules, SignedRules, check
+from smeg.rules.targets import targets
 from tests.rules.entities import ENTITIES, MESH, key, member
 
 HOME, WORK = "b" * 32, "a" * 32

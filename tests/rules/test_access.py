@@ -9,12 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.rules.access import Target, indexes, targets
+from smeg.rules.access import indexes
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind
 from smeg.rules.parser import read
 from smeg.rules.services import EVERYTHING, Service
 from smeg.rules.signed_rules import SignedRules, check, pack, unpack
+from smeg.rules.targets import Target, targets
 from tests.helpers.builders import QUICK
 from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, OFFICE, PHONE, SHARED, WEB, key
 from tests.rules.sample_rules import MEANT, SERVICES, allows, signed

@@ -9,10 +9,10 @@ import pytest
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.addressing import ipv4
 from smeg.model.routes.shares import range_of
-from smeg.rules.access import targets
 from smeg.rules.entities import known_entities
 from smeg.rules.services import Service
 from smeg.rules.signed_rules import check
+from smeg.rules.targets import targets
 from tests.helpers.mesh_facts import facts_of
 from tests.routing.routed_meshes import Meshes
 from tests.rules.offices import OFFICE, offices

@@ -9,11 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.replacing import replace
-from smeg.rules.access import targets
 from smeg.rules.entities import Entity
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import senders
 from smeg.rules.signed_rules import SignedRules, check
+from smeg.rules.targets import targets
 from tests.helpers.builders import QUICK
 from tests.rules.entities import EXIT, MESH, PHONE, SHARED, key, member
 

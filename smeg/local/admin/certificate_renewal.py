@@ -69,7 +69,8 @@ def _has_wanted_keys(certificate: NodeCertificate, member: Member, request: KeyR
     if request is None:
         return certificate.wireguard == member.certified.wireguard
     former = certificate.renewal.former if certificate.renewal is not None else None
-    return certificate.wireguard == request.wireguard and (former is not None) == (request.overlap > 0)
+    keeps_old_key, wants_old_key = former is not None, request.overlap > 0
+    return certificate.wireguard == request.wireguard and keeps_old_key == wants_old_key
 
 
 def _changes_permissions(certificate: NodeCertificate, member: Member) -> bool:
@@ -212,6 +213,7 @@ class CertificateRenewer(Behaviour):
         admin, secret = self._authority.admin()
         certified, wall = member.certified, self._context.wall()
         current = self._current_certificate(member)
+        # The latest renewal wins, so the new date has to be later even within one second.
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
         invite, countersigner = certified.joined_with, certified.countersigner
         if invite is None or countersigner is None:
@@ -228,7 +230,8 @@ class CertificateRenewer(Behaviour):
         return self._parse(document.raw)
 
     def _current_certificate(self, member: Member) -> NodeCertificate:
-        return self._parse(member.certified.raw_certificates[0])
+        node_certificate, *_countersignature = member.certified.raw_certificates
+        return self._parse(node_certificate)
 
     def _parse(self, raw: bytes) -> NodeCertificate:
         certificate = self._context.verifier.read(raw)
@@ -260,19 +263,20 @@ class CertificateRenewer(Behaviour):
                 continue
             grant = self.newest_grant(member)
             certificate = self._sign(member, replace(grant, expires=min(grant.expires, admin.grant.expires)))
-            others = self._bytes_for_others(node)
-            if not others or others + len(certificate.document.raw) <= ANNEX_BYTES:
+            used_bytes = self._bytes_for_others(node)
+            if used_bytes == 0 or used_bytes + len(certificate.document.raw) <= ANNEX_BYTES:
                 self._pending[node] = certificate
 
     def _renew_expiring(self, admin: AdminCertificate) -> None:
         """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex."""
         wall = self._context.wall()
         until = min(wall + CERTIFICATE_LIFETIME, admin.grant.expires)
+        halfway = (wall + until) / 2
         is_responsible_for = self._responsibility_test()
         due = [
             member
             for member in self._directory.members.values()
-            if 2 * (member.certified.expires - wall) < until - wall
+            if member.certified.expires < halfway
             and member.key not in self._pending
             and member.record.protocol >= Since.RENEWALS
             and not self._directory.is_time_limited(member.certified)

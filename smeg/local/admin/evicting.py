@@ -1,8 +1,9 @@
 """Handles `evict`: computes which nodes an eviction removes, and signs the documents for it.
 
 A member *admits* a joining node by countersigning its certificate. The members that the evicted node had admitted
-("guests" in the CLI and the API) stay, unless they used the same invitation token or are quarantined: such a member may
-be the evicted node under another name. With `with_guests`, all of them are evicted.
+("guests" in the CLI and the API) stay, unless they used the same invitation token or are *quarantined* (they joined
+with an overused token): such a member may be the evicted node under another name. With `with_guests`, all are evicted.
+Offline ephemeral members (*hidden*) and nodes that `forget` has removed (*forgotten*) can be evicted, too.
 
 Every node then verifies and forwards the documents (`smeg/membership/core.py`), drops the member
 (`smeg/membership/roster.py`) and removes its tunnel. The evicted node stops the mesh with the problem `evicted`.
@@ -30,7 +31,7 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import as_member, check_not_self, find_node_or_device
+from smeg.local.lookup import FoundDevice, as_member, check_not_self, find_node_or_device
 
 MAX_REASON_BYTES = 200
 
@@ -46,8 +47,8 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     reason = _printable(arguments.get("reason", "").encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore"))
     with_admitted = arguments.get("with_guests") is True
     node = find_node_or_device(context, name)
-    if isinstance(node, tuple):
-        return evict_device(context, *node, reason)
+    if isinstance(node, FoundDevice):
+        return evict_device(context, node.primary_peer, node.device, reason)
     target = _find_target(directory, name, node, may_be_gone=with_admitted)
     targets = [target] if target is not None else []
     if with_admitted:
@@ -111,23 +112,20 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
     """The admin's certificate, and the eviction in two formats: that of release 0.1, and `PermanentEviction`."""
     admin, secret = context.authority.admin()
     target = effects.target
-    if len(effects.kept) > MAX_LIST_ENTRIES:
-        message = (
-            f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_LIST_ENTRIES}"
-        )
+    if (count := len(effects.exempt_keys)) > MAX_LIST_ENTRIES:
+        message = f"{target.record.name} has admitted {count} members; an eviction can keep {MAX_LIST_ENTRIES}"
         raise LocalError("too-many-admitted", message, "invite these members again first")
     mesh, wall = context.mesh, context.wall()
-    by, certified = admin.document, target.certified
-    kept = key_prefixes(effects.kept)
-    all_kept = key_prefixes(effects.kept | effects.same_invite)
-    document = seal_evict(mesh, target.key, certified.serial, by, secret, kept, reason, certified.joined_with, at=wall)
+    by, serial, invite = admin.document, target.certified.serial, target.certified.joined_with
+    exempt = key_prefixes(effects.exempt_keys)
+    legacy = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
     # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
     # invitation stays open, and peers only refuse to admit more nodes with it.
-    closed = len(all_kept) <= MAX_LIST_ENTRIES
-    lasting = seal_permanent_eviction(
-        mesh, read_as_eviction(document), by, secret, all_kept if closed else kept, closed, wall
-    )
-    signed = [by, document, lasting]
+    with_invite_users = key_prefixes(effects.exempt_keys | effects.other_invite_users)
+    closes_invite = len(with_invite_users) <= MAX_LIST_ENTRIES
+    listed = with_invite_users if closes_invite else exempt
+    permanent = seal_permanent_eviction(mesh, read_as_eviction(legacy), by, secret, listed, closes_invite, at=wall)
+    signed = [by, legacy, permanent]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
         signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, wall))
     return [each.raw for each in signed]
@@ -136,8 +134,8 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
     """An earlier eviction of this node in the format of release 0.1 only, which the new one would overwrite."""
     earlier = directory.facts.settings.documents.get(node)
-    lasting = {each.invite for each in directory.documents(PermanentEviction) if each.subject == node}
-    return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in lasting else None
+    preserved_invites = {each.invite for each in directory.documents(PermanentEviction) if each.subject == node}
+    return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in preserved_invites else None
 
 
 def _printable(text: str) -> str:
@@ -150,9 +148,9 @@ class EvictionEffects(Struct, frozen=True):
     """The members that the evicted node had admitted and that stay, in the order of their keys."""
     removed: tuple[Member, ...]
     """The members that the evicted node had admitted and that are removed with it, in the same order."""
-    kept: frozenset[NodeKey]
-    """The keys of all `staying` members, and of departed nodes on which a member's certificate chain depends."""
-    same_invite: frozenset[NodeKey]
+    exempt_keys: frozenset[NodeKey]
+    """The keys that the eviction lists: of `staying`, and of departed nodes in a member's certificate chain."""
+    other_invite_users: frozenset[NodeKey]
     """Other nodes that stay although they joined with the same invitation as the evicted node."""
 
 
@@ -178,8 +176,7 @@ def effects_of_evicting(
 ) -> EvictionEffects:
     """The effects on the others if only `target` is evicted."""
     all_members = {**members, **quarantined}
-    # A node has several certificates after a renewal. The members that it had admitted before
-    # depend on the old one.
+    # A node has several certificates after a renewal. The members that it had admitted before depend on the old one.
     credentials = {
         certified.credential: certified
         for member in all_members.values()
@@ -193,10 +190,10 @@ def effects_of_evicting(
     def is_trusted(certified: CertifiedNode) -> bool:
         return certified.node not in quarantined and (invite is None or certified.joined_with != invite)
 
-    kept = {each.node for each in credentials.values() if each.countersigner == target.key and is_trusted(each)}
+    exempt = {each.node for each in credentials.values() if each.countersigner == target.key and is_trusted(each)}
     # Evicting a quarantined node frees a use of its token. No other eviction may release a node from quarantine.
     excluded = {} if target.key in quarantined else quarantined
-    same_invite = {
+    other_invite_users = {
         each.node
         for each in credentials.values()
         if invite is not None
@@ -206,6 +203,6 @@ def effects_of_evicting(
         and not depends_on_target(each)
     }
     admitted = admitted_by(all_members, target.key)
-    staying = tuple(member for member in admitted if member.key in kept)
-    removed = tuple(member for member in admitted if member.key not in kept)
-    return EvictionEffects(target, staying, removed, frozenset(kept), frozenset(same_invite))
+    staying = tuple(member for member in admitted if member.key in exempt)
+    removed = tuple(member for member in admitted if member.key not in exempt)
+    return EvictionEffects(target, staying, removed, frozenset(exempt), frozenset(other_invite_users))

@@ -22,7 +22,7 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import grant_to_device
-from smeg.local.lookup import as_member, find_node_or_device
+from smeg.local.lookup import FoundDevice, as_member, find_node_or_device
 from smeg.model.addressing.ipv4 import read, unmapped
 from smeg.model.settings import tags
 from smeg.replacing import replace
@@ -38,8 +38,8 @@ class GrantCommands:
         context = self._context
         admin, _ = context.authority.admin()
         found = find_node_or_device(context, arguments["node"])
-        if isinstance(found, tuple):
-            return grant_to_device(context, *found, arguments)
+        if isinstance(found, FoundDevice):
+            return grant_to_device(context, found.primary_peer, found.device, arguments)
         member = as_member(context.directory, arguments["node"], found)
         if member.record.protocol < Since.RENEWALS:
             hint = "upgrade smeg-node there, or let it join again with a new token"

@@ -35,8 +35,8 @@ NEW_ENDPOINTS_KNOWN_AFTER = 2.0
 """Seconds until the testers know this node's new endpoints."""
 MIN_RECONNECT_INTERVAL = 15.0
 """The minimum seconds between a round and one that a reconnection triggers."""
-INCONCLUSIVE_BACKOFF = (2.0, 30.0)
-"""The minimum and maximum seconds until an inconclusive round is repeated."""
+MIN_RETRY_WAIT, MAX_RETRY_WAIT = 2.0, 30.0
+"""Seconds until an inconclusive round is repeated."""
 FALLBACK_AFTER = 60.0
 """Seconds without a live peer after which a client acts as a peer, so that the mesh has one."""
 REQUESTERS_PER_NEW_PEER = 8
@@ -53,7 +53,7 @@ class TesterSelector:
         self.pruned: frozenset[NodeKey] = frozenset()
         self.outside: Collection[NodeKey] = ()
         """The testers of the last round that are outside this node's network."""
-        self._last_polled = self.members, self.pruned
+        self._polled_members, self._polled_pruned = self.members, self.pruned
         self._known_peers: set[NodeKey] = set()
         """The eligible peers as of the last `poll_new_peers`."""
         self._new_peers: frozenset[NodeKey] = frozenset()
@@ -70,13 +70,13 @@ class TesterSelector:
     def poll_new_peers(self) -> bool:
         """Record the peers that are new since the last call. Returns whether to start a round with them now, which in a
         large mesh only a few random nodes do."""
-        (members, pruned), self._last_polled = self._last_polled, (self.members, self.pruned)
-        changed = self.members.changed_since(members) | (pruned ^ self.pruned)
+        changed = self.members.changed_since(self._polled_members) | (self._polled_pruned ^ self.pruned)
+        self._polled_members, self._polled_pruned = self.members, self.pruned
         eligible = frozenset(self._eligible(filter(self.members.rings.is_peer, changed)))
         new = eligible - self._known_peers
         self._known_peers -= changed
         self._known_peers |= eligible
-        if not new or self._random.random() * len(self._known_peers) >= REQUESTERS_PER_NEW_PEER:
+        if not new or self._random.random() >= REQUESTERS_PER_NEW_PEER / len(self._known_peers):
             return False
         self._new_peers = new
         return True
@@ -170,7 +170,7 @@ class Reachability:
         self._entropy = entropy
         self._testers = TesterSelector(own, random)
         self._hysteresis = Hysteresis()
-        self._retry_backoff = Backoff(None, *INCONCLUSIVE_BACKOFF, 2 * INCONCLUSIVE_BACKOFF[1])
+        self._retry_backoff = Backoff(None, MIN_RETRY_WAIT, MAX_RETRY_WAIT, 2 * MAX_RETRY_WAIT)
         self._fallback = FallbackPeer(self._testers)
         self._mesh = mesh
         self._round: Round | None = None
@@ -284,6 +284,7 @@ class Reachability:
             return Outcome.DIALLABLE
         majority = majority_outcome(results.values())
         if outside:
+            # Testers that count as outside only because their ports are forwarded count as failed.
             return majority if any(result.outside for result in results.values()) else Outcome.PRIVATE
         # Success on the LAN proves nothing if the testers themselves are unreachable from outside.
         is_lan_only = majority is Outcome.DIALLABLE and not any(map(self._testers.is_diallable, results))
@@ -292,7 +293,8 @@ class Reachability:
 
     def _apply_round(self, ended: Round, now: float) -> None:
         outside = [key for key, result in ended.results.items() if result.outside]
-        outside = self._testers.outside = outside or self._testers.port_forwarded_among(ended.results)
+        outside = outside or self._testers.port_forwarded_among(ended.results)
+        self._testers.outside = outside
         outcome = self._outcome_of(ended.results, outside)
         self._had_outside_tester |= bool(outside)
         if outcome is not None:

@@ -25,7 +25,7 @@ from pathlib import Path
 from smeg.edges.host_setup.tables import Tables, fallback_filtering
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
-from smeg.rules.access import targets
+from smeg.rules.targets import targets
 from smeg.rules.senders import senders
 from smeg.rules.signed_rules import check
 from tests.edges.keeper_checks import everything_at_once_is_set_up

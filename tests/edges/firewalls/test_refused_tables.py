@@ -28,7 +28,7 @@ import os
 from smeg.edges.host_setup.tables import Tables, fallback_filtering
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
-from smeg.rules.access import Target
+from smeg.rules.targets import Target
 
 def after_a_refusal(tables):
     os.environ["REFUSED"] = "."

@@ -31,9 +31,9 @@ def test_members_admitted_by_other_invitations_stay_and_those_by_the_same_one_go
     below = MESH.joined("below", own, double)
     effects = effects_of(store_with(host, fellow, admitted, double, below), host)
 
-    assert keys(effects.staying) == effects.kept == {admitted.key}
+    assert keys(effects.staying) == effects.exempt_keys == {admitted.key}
     assert keys(effects.removed) == {double.key}
-    assert effects.same_invite == {fellow.key}, "who came by the same invitation through others stays"
+    assert effects.other_invite_users == {fellow.key}, "who came by the same invitation through others stays"
 
 
 def test_an_eviction_releases_no_admitted_member_from_quarantine():
@@ -46,7 +46,7 @@ def test_an_eviction_releases_no_admitted_member_from_quarantine():
 def test_an_eviction_in_quarantine_makes_room_for_the_others_there():
     once = MESH.invite("once")
     one, two = MESH.joined("one", once, FOUNDER), MESH.joined("two", once, ADMITTER)
-    assert effects_of(store_with(one, two), one).same_invite == {two.key}
+    assert effects_of(store_with(one, two), one).other_invite_users == {two.key}
 
 
 def test_all_members_below_a_node_are_found_except_the_asking_node_and_those_below_it():

@@ -1,0 +1,134 @@
+"""Computes the part of the access rules (ACL) that one node enforces: which source addresses reach the node itself, its
+devices, its shared subnets and the internet. Filtering at the destination means that a member cannot gain access by
+changing its own software.
+
+Sets of entities (members, devices, subnets) are bitmaps, as in `access.py`. The IPv4 packets of a *masqueraded* device
+get the source address of its peer (`senders.py`).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from functools import cache, cached_property
+
+from msgspec import Struct, field
+
+from smeg.documents.keys import NodeKey
+from smeg.rules.access import DNS, Access, indexes
+from smeg.rules.entities import Entity, Kind, Network, contains, without_mapped_subnets
+from smeg.rules.services import EVERYTHING, Service, overlap
+
+Sources = frozenset[Network]
+
+
+class Target(Struct, frozen=True):
+    """A destination for which this node filters, and the sources that may reach it."""
+
+    networks: tuple[Network, ...]
+    """Empty for the internet."""
+    is_self: bool = False
+    everything: Sources = frozenset()
+    """The sources that reach all protocols and ports."""
+    services: Mapping[Service, Sources] = field(default_factory=dict)
+    """Further sources for each service. The services are sorted, and may overlap."""
+    is_subnet: bool = False
+    """Whether this is a subnet that the node shares. It may contain addresses that are routed through the mesh."""
+
+    def allows(self, source: Network, service: Service) -> bool:
+        allowed = (self.everything, *(sources for own, sources in self.services.items() if overlap(own, service)))
+        return any(contains(network, source) for sources in allowed for network in sources)
+
+
+Targets = tuple[Target, ...]
+
+
+def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> Targets:
+    """The destinations for which the node `own` filters: the most specific first, the internet last. `mesh_networks`
+    contain the addresses of all members and devices."""
+    builder = _TargetBuilder(access, own, mesh_networks)
+    protected = {index: entity for index, entity in enumerate(access.entities) if entity.is_protected_by(own)}
+    in_order = sorted(protected, key=lambda index: (-_longest_prefix(protected[index]), protected[index].id))
+    result = tuple(builder.target(index, among=access.all_entities) for index in in_order)
+    if not any(target.is_self for target in result):
+        # A node that has left or was evicted keeps its interface for a moment, and allows nothing.
+        result = (Target((), is_self=True), *result)
+    if any(entity.kind is Kind.INTERNET for entity in protected.values()):
+        return result
+    # An exit node may see these devices with this node's address, so their internet traffic is filtered here, too.
+    exit_users = builder.own_devices & access.where(lambda entity: entity.has_default_route)
+    return (*result, builder.target(access.internet_index, among=exit_users) if exit_users else Target(()))
+
+
+def _longest_prefix(entity: Entity) -> int:
+    """The length of an entity's longest prefix, as if IPv4 were mapped into IPv6. -1 for the internet."""
+    return max((128 - network.max_prefixlen + network.prefixlen for network in entity.networks), default=-1)
+
+
+class _TargetBuilder:
+    """Translates the rules for a destination into source addresses, as the node `own` sees them."""
+
+    def __init__(self, access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> None:
+        self._access = access
+        self.own_devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
+        self._masqueraded_by_others = access.where(lambda entity: entity.is_masqueraded) & ~self.own_devices
+        self._hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
+        self._host_networks = _host_networks(access, mesh_networks)
+        self._devices_outside = access.where(lambda entity: entity.kind is Kind.DEVICE and self._is_outside(entity))
+        self._addresses_of = cache(lambda index: access.ownership.addresses(access.entities[index], (own,)))
+        self._cached_sources: dict[tuple[int, int], Sources] = {}
+
+    def target(self, index: int, among: int) -> Target:
+        """The target for the entity with this index. Only entities in the bitmap `among` count as sources."""
+        entity = self._access.entities[index]
+        is_self = entity.kind is Kind.MEMBER
+        unrestricted = 0
+        by_service: defaultdict[Service, int] = defaultdict(int)
+        if is_self:
+            by_service.update(dict.fromkeys(DNS, self.own_devices))
+        for each in self._access.rules_to(index):
+            if each.rule.services == EVERYTHING:
+                unrestricted |= each.sources
+            else:
+                for service in each.rule.services:
+                    by_service[service] |= each.sources
+        # Masqueraded devices have no route to the internet.
+        masqueraded = 0 if entity.kind is Kind.INTERNET else self._masqueraded_by_others
+        services = {
+            service: self._sources(bitmap & among, masqueraded)
+            for service, bitmap in sorted(by_service.items())
+            if bitmap & ~unrestricted
+        }
+        everything = self._sources(unrestricted & among, masqueraded)
+        return Target(entity.networks, is_self, everything, services, is_subnet=entity.kind is Kind.NETWORK)
+
+    def _sources(self, bitmap: int, masqueraded: int) -> Sources:
+        if (key := (bitmap, masqueraded)) not in self._cached_sources:
+            self._cached_sources[key] = self._compute_sources(bitmap, masqueraded)
+        return self._cached_sources[key]
+
+    def _compute_sources(self, bitmap: int, masqueraded: int) -> Sources:
+        """The source addresses of some entities. Those that are in `masqueraded` also have that of their peer."""
+        if bitmap & self._hosts == self._hosts:
+            # The mesh's networks replace the addresses of the single members and devices.
+            remaining = bitmap & (~self._hosts | self._devices_outside)
+            return self._host_networks.union(*map(self._addresses_of, indexes(remaining)))
+        peers = (node for i in indexes(bitmap & masqueraded) for node in self._access.entities[i].via)
+        peer_addresses = frozenset(address for node in peers for address in self._ipv4_by_member.get(node, ()))
+        return peer_addresses.union(*map(self._addresses_of, indexes(bitmap)))
+
+    def _is_outside(self, device: Entity) -> bool:
+        """The address of a masqueraded device may lie outside the mesh's networks, in a shared subnet."""
+        return not all(any(contains(network, each) for network in self._host_networks) for each in device.networks)
+
+    @cached_property
+    def _ipv4_by_member(self) -> dict[NodeKey, list[Network]]:
+        members = (entity for entity in self._access.entities if entity.kind is Kind.MEMBER)
+        return {key: [each for each in one.networks if each.version == 4] for one in members for key in one.via}
+
+
+def _host_networks(access: Access, mesh_networks: Iterable[Network]) -> Sources:
+    """The parts of the mesh's networks that hold only members and devices."""
+    subnets = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
+    parts = (part for network in mesh_networks for part in without_mapped_subnets(network))
+    return frozenset(part for part in parts if not any(access.ownership.owns(each, part, ()) for each in subnets))
