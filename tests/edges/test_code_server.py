@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
+from pathlib import Path
 from threading import Thread
 
 import pytest
@@ -135,3 +136,53 @@ def test_odd_requests_do_not_end_the_process() -> None:
             line.sendall(request + b"\n")
             answer.read()
     assert fetch_token(code) == ("the token", code.endpoint)
+
+
+NOBODY = "65534"
+as_real_root = pytest.mark.skipif(
+    os.geteuid() != 0 or Path("/proc/self/uid_map").read_text().split() != ["0", "0", "4294967295"],
+    reason="needs root outside a user namespace",
+)
+
+
+@pytest.mark.parametrize(
+    ("launcher", "user"),
+    [
+        pytest.param([], NOBODY, marks=as_real_root, id="root"),
+        pytest.param(["setpriv", "--bounding-set=-setgid"], NOBODY, marks=as_real_root, id="no-setgid"),
+        pytest.param(["setpriv", "--bounding-set=-setuid,-setgid"], "0", marks=as_real_root, id="container"),
+        pytest.param(["unshare", "--map-root-user"], "0", marks=as_real_root, id="nobody-is-not-mapped"),
+    ],
+)
+def test_root_serves_codes_without_capabilities(launcher: list[str], user: str) -> None:
+    if subprocess.run([*launcher, "true"], check=False).returncode:
+        pytest.skip(f"{launcher[0]} is not permitted here")
+    endpoint = Endpoint("127.0.0.1", free_port())
+    command = [*launcher, sys.executable, "-m", "smeg.edges.serving.code_server", str(endpoint.port)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
+        assert server.stdout.readline() == b"ready\n"
+        lines = Path(f"/proc/{server.pid}/status").read_text().splitlines()
+        status = {name: values for name, *values in map(str.split, lines)}
+        code = Code(*offer_token("the token", SECONDS, endpoint.port), endpoint)
+        assert fetch_token(code) == ("the token", endpoint)
+    assert status["Uid:"] == [user] * 4
+    assert int(status["CapPrm:"][0], 16) == 0
+    assert status["NoNewPrivs:"] == ["1"]
+
+
+@as_real_root
+@pytest.mark.parametrize("call", ["setgroups", "setresgid", "setresuid"])
+def test_nothing_is_served_after_a_failed_privilege_drop(call: str) -> None:
+    script = f"""
+import os
+from smeg.edges.serving import code_server
+def refuse(*arguments):
+    raise PermissionError(1, "refused")
+os.{call} = refuse
+code_server.main()
+"""
+    with subprocess.Popen([sys.executable, "-c", script, str(free_port())], stdout=subprocess.PIPE) as server:
+        first_line = server.stdout.readline()
+        if first_line == b"ready\n":
+            server.kill()
+    assert (first_line, server.returncode) == (b"cannot drop root privileges: refused\n", 1)

@@ -2,5 +2,5 @@
 
 `control*.py` are the control socket, with `callers.py` for peer credentials. `dns_server.py`, `exit_dns.py` and
 `metrics_server.py` build on `tcp_server.py`, and are polled by actors. `code_*.py` exchange a short invitation code for
-a join token, in a separate process.
+a join token, in a separate process that drops root (`nobody.py`).
 """

@@ -31,6 +31,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.routers.port_mapping import PortMappings
 from smeg.edges.serving.callers import is_in_group
 from smeg.edges.serving.code_offering import local_address
+from smeg.edges.serving.nobody import become_nobody
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
 from smeg.local.codes.short_codes import ActiveCodes
@@ -50,7 +51,6 @@ MAX_SILENT_CONNECTIONS = 256
 """Connections on which nothing has arrived yet."""
 _LEASE_SECONDS = 600
 """The port mapping's lifetime in seconds. It is short, in case this process is killed."""
-_NOBODY_ID = 65534
 
 
 class _Offer(msgspec.Struct):
@@ -252,13 +252,13 @@ def main() -> None:
         local.setblocking(False)
     except OSError as error:
         print(error.strerror, flush=True)
-        return
+        sys.exit(1)
     if owner == 0:
-        # A user namespace may not have this user.
-        with suppress(OSError):
-            os.setgroups([])
-            os.setresgid(_NOBODY_ID, _NOBODY_ID, _NOBODY_ID)
-            os.setresuid(_NOBODY_ID, _NOBODY_ID, _NOBODY_ID)
+        try:
+            become_nobody()
+        except OSError as error:
+            print(f"cannot drop root privileges: {error.strerror}", flush=True)
+            sys.exit(1)
     print("ready", flush=True)
     # Close the inherited pipes, so that a reader waiting for EOF does not wait for this process.
     null = os.open(os.devnull, os.O_RDWR)
