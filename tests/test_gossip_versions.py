@@ -24,7 +24,7 @@ def test_the_version_of_a_member_is_compared_only_with_the_table() -> None:
 
 def test_each_ability_in_the_table_is_asked_for() -> None:
     asked = {ability for text in SOURCES.values() for ability in re.findall(r"\bSince\.([A-Z_0-9]+)", text)}
-    assert asked == {name for name in vars(Since) if name.isupper()}
+    assert asked == {name for name, value in vars(Since).items() if isinstance(value, int) and name.isupper()}
 
 
 def test_the_files_that_the_table_names_exist() -> None:

@@ -13,6 +13,7 @@ import pytest
 from smeg.documents.annex_readers import READERS
 from smeg.model.settings.tag_merging import write_tags
 from smeg.model.settings.tags import member_setting_name
+from smeg.names.zone_meshes import SHORT_LABEL, TEST_LABEL_PREFIX
 from smeg.rules.signed_rules import unpack
 from smeg.untrusted_json import MAX_DEPTH, parse_json
 from tests.helpers.odd_annexes import RULES, MeshWithLiar, odd_bodies
@@ -40,12 +41,13 @@ def example(mesh: MeshWithLiar, declared: str) -> tuple[str, bytes]:
 
 def test_every_label_has_a_declared_reader() -> None:
     labels = {label for text in CORES.values() for label in re.findall(r'^\w*LABEL(?:_PREFIX)? = "(.+)"', text, re.M)}
-    assert labels - READERS.keys() == {"paper:"}, "only the body of this annex is a document"
+    dns_labels = {SHORT_LABEL, TEST_LABEL_PREFIX}
+    assert labels - dns_labels - READERS.keys() == {"paper:"}, "only the body of this annex is a document"
 
 
 def test_the_cores_parse_json_in_one_place() -> None:
     parsing = [file.name for file, text in CORES.items() if re.search(r"json\.(loads|decode|Decoder)\b", text)]
-    assert parsing == ["foreign_json.py"]
+    assert parsing == ["untrusted_json.py"]
 
 
 def test_only_the_deep_parts_of_json_are_dropped() -> None:

@@ -304,12 +304,12 @@ def test_a_client_avoids_a_relay_that_does_not_suit_somebody_unless_there_is_no_
     own = clients()[0]
     best, second = everybody().rings.preferred_peers(own)
     choice = RelayChoice(own, best)
-    update(choice, 0.0, unusable_relays=frozenset({best}))
+    update(choice, 0.0, unfit=frozenset({best}))
     assert choice.relay == second
     for now in range(1, 600, 30):
-        update(choice, now, unusable_relays=frozenset({best}))
+        update(choice, now, unfit=frozenset({best}))
         assert choice.relay == second
-    update(choice, 600.0, unusable_relays=frozenset({best, second}))
+    update(choice, 600.0, unfit=frozenset({best, second}))
     assert choice.relay == second
-    update(choice, 601.0, silent=frozenset({second}), unusable_relays=frozenset({best, second}))
+    update(choice, 601.0, silent=frozenset({second}), unfit=frozenset({best, second}))
     assert choice.relay == best

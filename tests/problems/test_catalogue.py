@@ -58,7 +58,7 @@ def _possible(chosen, remedies):
     match chosen:
         case ast.Constant(remedy):
             return [remedy]
-        case ast.Name("USUAL") | ast.Call(ast.Name("nft_remedy")):
+        case ast.Name("DEFAULT_REMEDY") | ast.Call(ast.Name("nft_remedy")):
             return [DEFAULT_REMEDY]
         case ast.IfExp(_, one, other):
             return _possible(one, remedies) + _possible(other, remedies)

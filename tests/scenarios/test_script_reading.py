@@ -121,7 +121,8 @@ def test_memory_is_a_size() -> None:
 
 # Arbitrary input.
 
-WORDS = [*TOP_LEVEL_KEYS, *VERBS, *CHECKS, "at", "after", "wait", "as", "within", "always", "eventually", "at-end", "everyone",
+WORDS = [*TOP_LEVEL_KEYS, *VERBS, *CHECKS, "at", "after", "wait", "as", "within", "always", "eventually",
+         "at-end", "everyone",
          "leader", "next 3", "30 %", "3 of peers", "peer of peers-1", "bridge between a and b", "rest", "peers", "5 s",
          "of kill", "", "0", "1e9", "-1", "yes", *(spec.key for spec in specs(Group)),
          *(spec.key for kind in (*VERBS.values(), *CHECKS.values()) for spec in specs(kind))]  # fmt: skip

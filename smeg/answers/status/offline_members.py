@@ -72,9 +72,12 @@ def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]
             purposes = with_and(sorted({purpose for key in needed for purpose in provided[key]}))
             names, verb = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
             message = f"{symptom} {names} in {view.name}, which {verb} needed for {purposes}"
-            pruned_remedy = "internet" if server else DEFAULT_REMEDY
-            remedy = pruned_remedy if needed[0] in view.pruned else "daemon"
-            yield MEMBERS_OFFLINE.problem(message, remedy, names=names, server=server)
+            if needed[0] in view.pruned:
+                yield MEMBERS_OFFLINE.problem(
+                    message, "internet" if server else DEFAULT_REMEDY, names=names, server=server
+                )
+            else:
+                yield MEMBERS_OFFLINE.problem(message, "daemon", names=names)
 
 
 def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:
