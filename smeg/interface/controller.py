@@ -58,6 +58,7 @@ class InterfaceController:
         self._forwarding = host
         self._link_changes = link_changes
         self._former = former
+        """The second interface that keeps this node's former WireGuard key during a key rotation."""
         self._reopen_at = inf
         self._check_at = inf
         self._paused_until = -inf
@@ -182,7 +183,6 @@ class InterfaceController:
         return schedule.is_due(max(self._paused_until, self._retry_at, keep_until))
 
     def _apply_plan(self, now: float) -> list[Message]:
-        """Change the interface to its desired state."""
         interface, planner = self._interface, self._planner
         self._paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
         interface.needs_plan = False

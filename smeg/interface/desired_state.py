@@ -86,7 +86,7 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
     without_prefixes = (*view.dial_back_keys, *view.standby_keys)
-    wanted = (*(client.wireguard for client in view.static_clients), *without_prefixes)
+    wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
     return InterfaceState(
@@ -124,12 +124,12 @@ def _address_holders(view: View) -> Iterable[Member]:
 def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
     """The tunnels with devices. `taken` are the WireGuard keys of members."""
     assigned = set(view.device_ipv4.values()) if view.static_clients else set()
-    for client in view.static_clients:
-        key = client.wireguard
+    for device in view.static_clients:
+        key = device.wireguard
         prefix = host_prefix(overlay_address(view.mesh, key))
-        if key in taken or not _is_unused(prefix, view):
+        if key in taken or _is_member_address(prefix, view):
             continue
-        if client.details is not None:
+        if device.details is not None:
             yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
             continue
         address = ipv4.mapped(IPv4Network(ipv4.exported_device_address(view.mesh, key)))
@@ -142,16 +142,15 @@ def _ipv4_of_device(view: View, device: IPv6Network) -> tuple[IPv6Network, ...]:
     return (view.device_ipv4[device],) if device in view.device_ipv4 else ()
 
 
-def _is_unused(prefix: IPv6Network, view: View) -> bool:
-    """Whether no member has this address."""
-    return view.members.at(prefix.network_address) is None
+def _is_member_address(prefix: IPv6Network, view: View) -> bool:
+    return view.members.at(prefix.network_address) is not None
 
 
 def _reserved_addresses(view: View) -> set[IPv6Network]:
     """The addresses of this node's devices and of members' rotated keys, which no route may claim. Another peer may
     list these keys as its devices, and a prefix for two WireGuard peers would block every change of the interface."""
     formers = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
-    keys = (*(client.wireguard for client in view.static_clients), *(each.wireguard for each in formers if each))
+    keys = (*(device.wireguard for device in view.static_clients), *(each.wireguard for each in formers if each))
     return {host_prefix(overlay_address(view.mesh, key)) for key in keys}
 
 
@@ -181,7 +180,7 @@ def routes_of(
                 continue
             if prefix.subnet_of(overlay):
                 # A device behind a peer. The whole overlay is already routed to the interface.
-                if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and _is_unused(prefix, view):
+                if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and not _is_member_address(prefix, view):
                     assigned.add(prefix)
                     routed.setdefault(hop, []).append(prefix)
                     routed[hop] += _ipv4_of_device(view, prefix) if _gets_ipv4_directly(view, hops, via) else ()
@@ -199,18 +198,18 @@ def aggregate(prefixes: set[IPv6Network]) -> set[IPv6Network]:
     If another mesh is reached entirely through one interface, the kernel thus has one route to it. That route stays the
     same when the bridges to that mesh balance the load differently.
     """
-    parts: dict[int, set[int]] = {}
+    by_length: dict[int, set[int]] = {}
     for prefix in prefixes:
         if prefix.prefixlen > OVERLAY_BITS:
-            parts.setdefault(prefix.prefixlen, set()).add(int(prefix.network_address))
-    if not parts:
+            by_length.setdefault(prefix.prefixlen, set()).add(int(prefix.network_address))
+    if not by_length:
         return prefixes
     result = set(prefixes)
-    for length in range(max(parts), OVERLAY_BITS, -1):
+    for length in range(max(by_length), OVERLAY_BITS, -1):
         half = 1 << (IPV6LENGTH - length)
-        halves = {low for low in parts.get(length, ()) if not low & half and low | half in parts[length]}
-        for low in halves:
+        parents = {low for low in by_length.get(length, ()) if not low & half and low | half in by_length[length]}
+        for low in parents:
             result -= {prefix_of(low, length), prefix_of(low | half, length)}
             result.add(prefix_of(low, length - 1))
-        parts.setdefault(length - 1, set()).update(halves)
+        by_length.setdefault(length - 1, set()).update(parents)
     return result

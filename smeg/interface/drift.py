@@ -1,4 +1,4 @@
-"""Finds the tunnels whose endpoint has drifted from the planned one, and returns the endpoints to restore.
+"""Finds the tunnels whose endpoint has drifted from the planned one, and returns corrections: the endpoints to restore.
 
 WireGuard roams: it replies to where the last packet came from. That is how it follows a member to a new address. But a
 late packet can also pull a tunnel back to a path that both ends have left, and reconciliation would not notice that.
@@ -39,7 +39,7 @@ class FormerRelays:
     def poll_drifted(
         self, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], now: float
     ) -> dict[bytes, Endpoint]:
-        """The tunnels that send to their former relay again, each with the correct endpoint."""
+        """Corrections for tunnels that send to their former relay again. Drops the tunnels whose time is over."""
         drifted = {key: at for key, (at, _) in self._relays.items() if key in stats and stats[key].endpoint == at}
         self._relays = {key: (relay, until) for key, (relay, until) in self._relays.items() if now < until}
         correct = {key: planned[key].endpoint for key in drifted if key in planned}
@@ -49,49 +49,48 @@ class FormerRelays:
 def drifted_to_relay(
     view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
-    """The direct tunnels of a client in which WireGuard answers through a relay, each with the correct endpoint.
-
-    If the other end did not know the direct tunnel yet, its last packet came through a relay. `relayed`: the members
-    that are meant to be reached through a relay."""
+    """Corrections for a client's direct tunnels that have roamed to a relay, because the other end sent a packet there
+    before it knew the direct path. `relayed`: the members that are meant to be reached through a relay."""
     members = view.members
     if members.rings.is_peer(view.own):
         return {}
     relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
     moved = {}
     for key, tunnel in stats.items():
-        used, peer = tunnel.endpoint, planned.get(key)
-        if peer and peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
-            moved[key] = used, peer.endpoint
+        current, peer = tunnel.endpoint, planned.get(key)
+        if peer is None or not peer.keepalive or key in relayed_keys:
+            continue
+        if current and peer.endpoint and current != peer.endpoint:
+            moved[key] = current, peer.endpoint
     if not moved:
         return {}
     owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
-    return {key: correct for key, (used, correct) in moved.items() if used in owners and owners[used] != key}
+    return {key: wanted for key, (current, wanted) in moved.items() if current in owners and owners[current] != key}
 
 
 def former_keys_at_stale_relays(
     view: View, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
-    """The tunnels with rotated keys that send to a relay which the member's present key does not use, each with the
-    right endpoint. Only the tunnel with the present key is tested, so nobody would notice if that relay failed."""
+    """Corrections for members that have rotated their WireGuard key, if the former key's tunnel uses another relay than
+    the new key's. Only the new key's tunnel is tested, so a failure of that other relay would go unnoticed."""
     if not view.rekeyed:
         return {}
-    used = {key: tunnel.endpoint for key, tunnel in stats.items() if tunnel.endpoint}
-    correct = {}
+    in_use = {key: tunnel.endpoint for key, tunnel in stats.items() if tunnel.endpoint}
+    corrections = {}
     for member in filter(None, map(view.members.get, view.rekeyed)):
         former = member.certified.former
-        if former is None or former.wireguard not in used or former.wireguard not in planned:
+        if former is None or former.wireguard not in in_use or former.wireguard not in planned:
             continue
-        at, wanted = used[former.wireguard], planned[former.wireguard].endpoint
-        if wanted is None or at in (wanted, used.get(member.certified.wireguard)):
+        current, wanted = in_use[former.wireguard], planned[former.wireguard].endpoint
+        if wanted is None or current in (wanted, in_use.get(member.certified.wireguard)):
             continue
-        if any(endpoint == at and view.members.with_wireguard(key) for key, endpoint in used.items()):
-            correct[former.wireguard] = wanted
-    return correct
+        if any(endpoint == current and view.members.with_wireguard(key) for key, endpoint in in_use.items()):
+            corrections[former.wireguard] = wanted
+    return corrections
 
 
 def drifted_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint]:
-    """The tunnels that use UDP although this node has chosen TCP for them, each with its local endpoint. Where small
-    packets pass, such a tunnel would seem to work."""
+    """Corrections for tunnels that have roamed from TCP back to UDP, where perhaps only small packets get through."""
     chosen = {view.members[key].certified.wireguard: at for key, at in view.by_tcp.items() if key in view.members}
     return {key: at for key, at in chosen.items() if key in stats and stats[key].endpoint != at}
 
@@ -104,23 +103,23 @@ def roamed_relays(
     roamed = {}
     for key in relays:
         wireguard = view.members[key].certified.wireguard
-        used = stats[wireguard].endpoint if wireguard in stats else None
-        if used is not None and wireguard in planned and used != planned[wireguard].endpoint:
-            roamed[key] = used
+        current = stats[wireguard].endpoint if wireguard in stats else None
+        if current is not None and wireguard in planned and current != planned[wireguard].endpoint:
+            roamed[key] = current
     return roamed
 
 
 def stuck_on_closed_tcp(
     view: View, closed: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
-    """The tunnels that still send to the local port of a closed tunnel over TCP, each with the correct endpoint.
-    `closed` has these ports. A tunnel that only the other end can repair is left out."""
-    correct = {}
+    """Corrections for tunnels that still send to the local proxy port of a closed TCP connection. `closed` has these
+    ports. A peer behind NAT is left out, because only that peer can repair the tunnel."""
+    corrections = {}
     for key, port in closed.items():
         member = view.members.get(key)
         if member is None or view.waits_for(member):
             continue
         tunnel, peer = stats.get(member.certified.wireguard), planned.get(member.certified.wireguard)
         if tunnel and tunnel.endpoint == Endpoint(LOCALHOST, port) and peer and peer.endpoint:
-            correct[member.certified.wireguard] = peer.endpoint
-    return correct
+            corrections[member.certified.wireguard] = peer.endpoint
+    return corrections

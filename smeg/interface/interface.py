@@ -221,6 +221,7 @@ class Interface:
         self._keepalive_counts.update(peer.public_key for peer in peers)
         try:
             backend.apply(tuple(RemovePeer(peer.public_key) for peer in peers if restart))
+            # Switch the keepalive off, on (which sends a packet), and back to its planned value.
             backend.apply(tuple(SetPeer(replace(peer, keepalive=0)) for peer in peers if peer.keepalive))
             backend.apply(tuple(SetPeer(replace(peer, keepalive=BRIEF_KEEPALIVE)) for peer in peers))
             backend.apply(tuple(SetPeer(replace(peer, endpoint=None)) for peer in peers))

@@ -28,7 +28,7 @@ from smeg.replacing import replace
 
 
 class _PeersWithKeys:
-    """Gives peers their preshared keys. Only the peers and keys that have changed are looked at."""
+    """Adds the preshared keys to the peers, incrementally. Both are indexed by WireGuard public key."""
 
     def __init__(self) -> None:
         self._peers: Mapping[bytes, WgPeer] = {}
@@ -60,17 +60,17 @@ class InterfacePlanner:
         self._paths = m.PathsChanged(view.mesh)
         self._last_poll = m.TunnelsPolled(view.mesh, {})
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
-        self._state_without_keys: InterfaceState | None = None
-        """The last plan, without preshared keys."""
+        self._plan_without_preshared: InterfaceState | None = None
         self._with_keys = _PeersWithKeys()
         self._planned = PlannedPeers()
         self._hops = Hops(frozenset(), {})
         """How the members are reached, in the last plan."""
         self._inherited_peers: Mapping[bytes, WgPeer] | None = None
         """The tunnels that the previous daemon has left, until the members are known."""
-        self._static_clients: tuple[Device, ...] = ()
+        self._devices: tuple[Device, ...] = ()
         """All devices (plain WireGuard clients) of this node, including expired ones."""
         self._standby: Container[bytes] = ()
+        """The WireGuard keys of the devices for which this node is an idle backup peer."""
 
     def handle(self, message: Message) -> None:
         view = self.view
@@ -106,7 +106,7 @@ class InterfacePlanner:
                 self._preshared = message
                 self.is_outdated = True
             case m.DevicesServed():
-                self._static_clients, self._standby = message.clients, message.standby
+                self._devices, self._standby = message.clients, message.standby
                 self.drop_expired()
 
     def _set_view(self, view: View) -> None:
@@ -129,12 +129,12 @@ class InterfacePlanner:
 
     def drop_expired(self) -> None:
         """Remove the tunnels of expired devices, and of members' rotated keys that have expired."""
-        valid, view = still_valid(self._static_clients, self._wall()), self.view
-        clients = tuple(client for client in valid if client.wireguard not in self._standby)
-        standby = tuple(client.wireguard for client in valid if client.wireguard in self._standby)
+        valid, view = still_valid(self._devices, self._wall()), self.view
+        active = tuple(device for device in valid if device.wireguard not in self._standby)
+        standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)
         rekeyed = with_valid_former_key(self.view.members, self._wall())
-        if (clients, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
-            self._set_view(replace(view, static_clients=clients, standby_keys=standby, rekeyed=rekeyed))
+        if (active, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
+            self._set_view(replace(view, static_clients=active, standby_keys=standby, rekeyed=rekeyed))
 
     def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
         """Choose these peers' endpoints again, because names or routes of the underlay may have changed."""
@@ -177,13 +177,13 @@ class InterfacePlanner:
         if state is None:
             return None
         self._hops = self._planned.hops
-        self._state_without_keys = state = endpoints.with_keepalives(state, view)
+        self._plan_without_preshared = state = endpoints.with_keepalives(state, view)
         keys = self._preshared.keys if self._preshared.own == state.public_key else {}
         return replace(state, peers=self._with_keys.update(state.peers, keys))
 
     def reported_state(self) -> InterfaceState:
         """The last plan for other actors: without preshared keys, and without the peers for reachability tests."""
-        state = self._state_without_keys
+        state = self._plan_without_preshared
         assert state is not None, "there has been a plan"
         return replace(state, peers=TrackedMap.of(state.peers).change(dict.fromkeys(self.view.dial_back_keys)))
 

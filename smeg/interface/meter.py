@@ -93,7 +93,6 @@ class PathMeter:
         self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed, self._margin.direct_path_delay)
 
     def restart(self, members: Container[NodeKey]) -> None:
-        """Measure the paths to these members again, because they may have changed."""
         self._paths.restart(members)
 
     def paths_changed(self) -> None:
@@ -262,7 +261,8 @@ class MeasuredPaths:
             return
         size, sent_at = path.unanswered.pop(number)
         if size == SMALL_PROBE:
-            if [*path.round_trips][-OUTAGE_ECHOES:] == [None] * OUTAGE_ECHOES:
+            ends_outage = [*path.round_trips][-OUTAGE_ECHOES:] == [None] * OUTAGE_ECHOES
+            if ends_outage:
                 path.round_trips.clear()
                 path.unanswered = {later: sent for later, sent in path.unanswered.items() if later > number}
             path.round_trips.append(seconds)

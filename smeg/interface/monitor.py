@@ -54,8 +54,6 @@ IDLE_FACTOR = 3
 
 
 class TunnelMonitor:
-    """`interval`: seconds between two polls, or 0 for none. `wall` gives Unix time, and `clock` monotonic seconds."""
-
     def __init__(
         self,
         interval: float,
@@ -67,6 +65,7 @@ class TunnelMonitor:
         wall: Callable[[], int],
         clock: Callable[[], float],
     ) -> None:
+        """`interval`: seconds between polls, or 0 for none. `wall` gives Unix time, and `clock` monotonic seconds."""
         self._mesh = planner.view.mesh
         self._interval = interval
         self._interface = interface
@@ -205,7 +204,7 @@ class TunnelMonitor:
             interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
 
     def _with_decrypting_relay(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """The members among these whose packets relays decrypt."""
+        """The members among these whose packets a relay has to decrypt, because of an older version."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
 
     def plan_applied(self, added: list[bytes], now: float) -> None:
@@ -223,7 +222,7 @@ class TunnelMonitor:
             self._poll_by(now + FAST_POLL)
         self._poll_fast_while_connecting(now)
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
-        before, after = self._planned_by_tcp, self._planner.view.by_tcp
+        before, after = self._planned_by_tcp, planner.view.by_tcp
         moved = [key for key in {**before, **after} if before.get(key) != after.get(key)]
         self.handshakes.send_keepalives(planner.wireguard_keys(moved).values(), now)
         self._planned_by_tcp = after
@@ -293,12 +292,7 @@ class TunnelMonitor:
         in_use = active | next_hops_to(addresses, view)
         self._meter.note_traffic(in_use, addresses, now)
         answered = self._update_searches(stats, active, in_use, now, has_traffic=bool(addresses))
-        answering = self._udp.answering_by_udp
-        self._read_udp_answers(stats, now)
-        self._retry_handshakes(self._searches.due(now), now)
-        self._udp_tester.send_due(stats, now)
-        for key in self._udp.answering_by_udp - answering:
-            self._begin_large_probes(key, now)
+        self._retry_and_test_udp(stats, now)
         self._correct_drift(stats, now)
         devices = self._devices.update(stats, now)
         if active:
@@ -307,8 +301,8 @@ class TunnelMonitor:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
         polled = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
-        polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=self._udp.udp_blocked)
-        polled = replace(polled, diagnoses=self._diagnoses())
+        udp_blocked, diagnoses = self._udp.udp_blocked, self._diagnoses()
+        polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
         self._poll_fast_while_connecting(now)
@@ -359,12 +353,17 @@ class TunnelMonitor:
         for relay in sorted({planner.relayed[each.key] for each in failing if each and each.key in planner.relayed}):
             self._meter.ping_host(relay, now)
 
-    def _read_udp_answers(self, stats: Stats, now: float) -> None:
+    def _retry_and_test_udp(self, stats: Stats, now: float) -> None:
+        answering_before = self._udp.answering_by_udp
         answers = self._udp_tester.take_answers()
         for _, packet in answers:
             self._diagnoser.initiator.receive_packet(packet)
         self._udp_tester.evaluate(stats, answers, now)
         self._update_udp_restored(now)
+        self._retry_handshakes(self._searches.due(now), now)
+        self._udp_tester.send_due(stats, now)
+        for key in self._udp.answering_by_udp - answering_before:
+            self._begin_large_probes(key, now)
 
     def _begin_large_probes(self, key: NodeKey, now: float) -> None:
         """Send full-size probes to a member on TCP that now answers small UDP packets."""

@@ -6,7 +6,8 @@
   spreads the answers. A member that misses three epochs in a row is pruned.
 
 Both write their results into `member_states`, and `reports` publishes these to the other actors. `lag` measures how far
-this node is behind with its work, so that it does not mistake its own delay for the silence of others.
+this node is behind with its work, so that it does not mistake its own delay for the silence of others. To measure
+that, it sends a *barrier* through its own queues. `hiding` takes long-dead ephemeral members out of the member list.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ MAX_TIMER_DELAY = 0.05
 
 
 class Heartbeat(Scheduled):
-    """`dead_for`: the seconds for which members had been pruned before this start, by key prefix."""
+    """Wires the parts together, and dispatches messages and timers to them."""
 
     def __init__(
         self,
@@ -65,6 +66,7 @@ class Heartbeat(Scheduled):
         random: Random,
         dead_for: Mapping[bytes, float] = Map(),
     ) -> None:
+        """`dead_for`: the seconds for which members had been pruned before this start, by key prefix."""
         self._own = own
         self._has_heartbeats = detection.fast
         self._random = random
@@ -88,8 +90,9 @@ class Heartbeat(Scheduled):
         self._beats = HeartbeatSchedule(recipients, probes)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states, roll_call)
-        self._inputs: tuple[object, ...] = ()
-        """The members and their states at the last update of the recipients."""
+        self._last_topology: tuple[object, ...] = ()
+        self._last_states_version: int | None = None
+        """The inputs of the last update of the recipients."""
         self._updated_at = -UPDATE_EVERY
 
     def begin(self, now: float) -> list[Message]:
@@ -231,7 +234,7 @@ class Heartbeat(Scheduled):
             clients = (key for key in self._probes.monitored if not members.rings.is_peer(key))
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
         self._recipients.set_members(members)
-        # Answers to epochs refer to a member list that all nodes share. Older releases keep collected members on it.
+        # Answers to epochs refer to a member list shared by all. Older releases keep garbage-collected ones on it.
         forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
         self._roll_call.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
@@ -254,15 +257,18 @@ class Heartbeat(Scheduled):
         now = schedule.now
         members = self._recipients.members
         silent_peers = NOBODY if self._recipients.is_peer else self._probes.timed_out
-        inputs = (members.ranks, members.rings, members.metered, silent_peers, self._states.version)
-        if inputs == self._inputs:
+        topology = (members.ranks, members.rings, members.metered, silent_peers)
+        only_states_changed = topology == self._last_topology
+        if only_states_changed and self._states.version == self._last_states_version:
             return self._report_liveness(silent_peers, now) if self._hiding.is_update_due(schedule) else []
-        only_states_changed = inputs[:-1] == self._inputs[:-1]
         pause = self._probes.scan_pause(UPDATE_PAUSE_PER_MEMBER) + (UPDATE_EVERY if only_states_changed else 0.0)
         if not schedule.is_due(self._updated_at + pause):
             return []
-        self._inputs = inputs
+        self._last_topology, self._last_states_version = topology, self._states.version
         self._updated_at = now
+        return self._recompute_recipients(silent_peers, now)
+
+    def _recompute_recipients(self, silent_peers: frozenset[NodeKey], now: float) -> list[Message]:
         detection_times = self._reports.detection_times(self._probes.monitored, now)
         neighbours, observers = self._recipients.neighbours, self._recipients.observers
         self._detector.update(now)

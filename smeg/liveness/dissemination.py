@@ -1,7 +1,8 @@
 """Floods SWIM-style state updates (alive, daemon down, dead) through the mesh, and refutes those about this node.
 
 An update that is new to this node is merged into `member_states`, and forwarded to the neighbours. `flap_damping` may
-delay it. Each update carries the epoch: the current round of the mesh-wide roll call, whose answers also refute it.
+delay it. Each update carries the epoch: the current round of the *roll call*, a periodic liveness check that every
+member answers. An answer to a later epoch also refutes a failure.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class Dissemination:
         self._recipients = recipients
         self._epochs = epochs
         self._queue: dict[NodeKey, tuple[StateUpdate, NodeKey | None]] = {}
-        """By member: the update to flood, and the neighbour from which it came."""
+        """By member: the update to flood, and the neighbour from which it came (None: from this node)."""
         self._flooded_at = -FLOOD_EVERY
         self._client_queue: dict[NodeKey, StateUpdate] = {}
         """By member: the update that this peer's clients still have to get."""
@@ -49,6 +50,7 @@ class Dissemination:
         self._recent: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: when its latest update came, and the update. The oldest is the first."""
         self._partition_until = 0.0
+        """Until when this node assumes that a partition is healing."""
         self._startup_until = 0.0
         self._early_reports: dict[NodeKey, StateUpdate] = {}
         """This node's own reports from its first epochs, in which it may not know the members' incarnations."""
@@ -110,6 +112,7 @@ class Dissemination:
             elif self._is_plausible(update) and not self._try_hold_back(update, sender, now):
                 self._apply(update, sender, now)
             else:
+                # Older releases still send updates about members that were garbage-collected here.
                 self._states.merge_if_forgotten(update)
         if missed_refutations and self._recipients.try_reserve_reply(sender, now):
             out += self._send([sender], missed_refutations)
@@ -205,6 +208,7 @@ class Dissemination:
         self._flooded_at = now
         sources = {source for _, source in queued}
         self._client_queue.update((update.member, update) for update, _ in queued)
+        # A neighbour from which all of these updates came needs none of them.
         to = [key for key in self._recipients.flood_targets() if sources != {key}]
         return self._send(to, [update for update, _ in queued]) + self._flood_clients(now)
 

@@ -1,4 +1,4 @@
-"""Runs the mesh-wide roll call: gossips each round (epoch) and its answers, and finds who has not answered.
+"""Runs the roll call, a mesh-wide liveness check: gossips each round (epoch) and its answers, and finds who is absent.
 
 1. A peer that learns of a new epoch answers it, also on behalf of its live clients, and floods it at once.
 2. It collects answers for a short time, and forwards them to two peers. Clients get them with the next epoch.
@@ -70,7 +70,8 @@ class Epochs:
         self._has_fetched = False
         self._announce_at: float | None = None
         self._reconnect_at: float | None = None
-        self._offline_bits_cache: tuple[object, int] = (None, 0)
+        self._cached_offline_bits = 0
+        self._cached_for: object = None
 
     def begin(self, now: float) -> None:
         self._announce_at = now + self._random.uniform(0, self._roll_call.interval)
@@ -83,13 +84,18 @@ class Epochs:
         self._roll_call.validate_epoch(epoch)
         is_attached = self._recipients.is_attached(sender)
         # Between a client and its peer, heartbeats carry the epoch. So an old epoch means only that a queue was long.
-        is_behind = epoch < self._roll_call.epoch - (SILENT_EPOCHS if is_attached and self._has_heartbeats else 0)
+        tolerance = SILENT_EPOCHS if is_attached and self._has_heartbeats else 0
+        is_behind = epoch < self._roll_call.epoch - tolerance
         out = self.enter_if_new(epoch, sender, now)
         new_answers = self._roll_call.merge(tag, answers) + self._roll_call.add_answer(sender, epoch)
         self._note_new_answers(new_answers, sender, now)
-        if (is_behind or not answers) and self._recipients.try_reserve_reply(sender, now):
-            return [*out, self.send_history(sender)] if is_behind else out + self._send_last_two([sender])
-        is_incomplete = answers and not self._forwards(sender) and self._roll_call.is_incomplete(epoch, tag, answers)
+        if is_behind and self._recipients.try_reserve_reply(sender, now):
+            return [*out, self.send_history(sender)]
+        if not answers:
+            # A message without answers is a request for them.
+            may_reply = not is_behind and self._recipients.try_reserve_reply(sender, now)
+            return out + self._send_last_two([sender]) if may_reply else out
+        is_incomplete = not self._forwards(sender) and self._roll_call.is_incomplete(epoch, tag, answers)
         return out + self._send_last_two([sender]) if is_incomplete and not self._recipients.is_metered else out
 
     def heartbeat_received(self, sender: NodeKey, epoch: int, now: float) -> list[Message]:
@@ -150,7 +156,7 @@ class Epochs:
         return self._roll_call.missing_twice() & ~self._offline_bits()
 
     def _send_to_clients_at(self, time: float) -> None:
-        if self._recipients.clients():
+        if self._recipients.clients_for_answers():
             self._to_clients_at = min(time, self._to_clients_at or time)
 
     def _revive(self, epoch: int, bits: int) -> None:
@@ -165,9 +171,9 @@ class Epochs:
     def _offline_bits(self) -> int:
         """The members that are offline, as bits by rank."""
         inputs = (self._states.version, self._roll_call.ranks)
-        if self._offline_bits_cache[0] != inputs:
-            self._offline_bits_cache = (inputs, self._roll_call.ranks.bits(self._states.offline))
-        return self._offline_bits_cache[1]
+        if self._cached_for != inputs:
+            self._cached_for, self._cached_offline_bits = inputs, self._roll_call.ranks.bits(self._states.offline)
+        return self._cached_offline_bits
 
     # Time.
 
@@ -249,7 +255,8 @@ class Epochs:
             return []
         self._reconnect_at = schedule.now + RECONNECT_EVERY
         peers = [key for key in offline if members.rings.is_peer(key) and key not in hidden]
-        if not peers or self._random.random() * (len(members) - len(offline)) >= RECONNECTING_NODES * len(peers):
+        live_nodes = len(members) - len(offline)
+        if not peers or self._random.random() * live_nodes >= RECONNECTING_NODES * len(peers):
             return []
         return [self.send_history(self._random.choice(peers))]
 
@@ -265,7 +272,7 @@ class Epochs:
         the next such message replaces this one in the send queue."""
         recipients, epoch = self._recipients, self._roll_call.epoch
         payload = self._roll_call.message(range(epoch - SILENT_EPOCHS + 1, epoch + 1))
-        return recipients.send_all(recipients.clients(), payload, is_replaceable=True)
+        return recipients.send_all(recipients.clients_for_answers(), payload, is_replaceable=True)
 
     def _send_last_two(self, to: list[NodeKey]) -> list[Message]:
         """Send two epochs' answers, because with short intervals an epoch begins before the last one is complete."""

@@ -68,7 +68,8 @@ class Suspicions:
 
     def is_own(self, suspicion: Suspicion, now: float) -> bool:
         """Whether this node's suspicion is fresh. If it was not repeated in time, an unread message may disprove it."""
-        return now < self.own.get(suspicion, -inf) - RESEND_EVERY + SUSPICION_LIFETIME
+        sent_at = self.own.get(suspicion, -inf) - RESEND_EVERY
+        return now < sent_at + SUSPICION_LIFETIME
 
     def confirmations(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
         """The other observers that have this suspicion."""
@@ -137,7 +138,7 @@ class FailureDetector:
         member = self._probes.monitored.get(sender)
         if member is not None and member.silent_since is not None and member.is_fresh(arrived_at, now):
             self._drop_suspicions(sender)
-            # A grace period goes on, because only a heartbeat reports the member's lag.
+            # A grace period goes on, because only a heartbeat reports the member's lag (its processing delay).
             member.reset(max(member.last_seen, arrived_at))
 
     def _drop_suspicions(self, key: NodeKey) -> None:
@@ -186,12 +187,14 @@ class FailureDetector:
         silent = self._probes.take_due_pings(read_until, now)
         if not silent:
             return []
+        # Pongs from members that were just heard show that this node's own link works.
         controls = self._probes.control_targets(silent, now) if self._recipients.is_peer else []
         out = self._recipients.send_all([*controls, *silent], pack(PayloadKind.PING, []))
         if not self._recipients.is_peer and any(self._probes.monitored[key].pings == 1 for key in silent):
             out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
         for key in silent:
             if not members.rings.is_peer(key):
+                # A client's host is also pinged through the tunnel, to tell a dead host from a stopped daemon.
                 if self._budget.try_spend(Cost.HOST_PROBE, now, is_essential=False):
                     out.append(m.HostProbeNeeded(self._recipients.mesh, key))
             elif self._probes.needs_alert(key, read_until) and not members.has_v0_1_member:
@@ -227,9 +230,8 @@ class FailureDetector:
     def announce_restart(self) -> list[Message]:
         """Tell the observers that this daemon goes down while its host stays up. They cannot dial a host behind NAT."""
         payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
-        return self._recipients.send_all(
-            [*self._recipients.for_heartbeats(is_quiet=False), *self._recipients.clients()], payload
-        )
+        to = [*self._recipients.for_heartbeats(is_quiet=False), *self._recipients.clients_for_answers()]
+        return self._recipients.send_all(to, payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
         return [] if suspicion in self._suspicions.own else self._suspect(suspicion, now)
@@ -266,7 +268,7 @@ class FailureDetector:
             return []
         self._suspicions.received.setdefault(Suspicion(member, MemberState(state)), {})[sender] = now
         if self._is_monitored_peer(member) and state == MemberState.DEAD:
-            self._probes.missed_by_other(member, inf, now)
+            self._probes.missed_by_other(member, silence=inf, now=now)
         return self._decide(member, now)
 
     def _is_monitored_peer(self, key: NodeKey) -> bool:

@@ -4,12 +4,13 @@
 - A member is *down* if its daemon is down and its host is up. It keeps its tunnels, and is pruned after `restartGrace`.
 - A member that is pruned or down is *offline*. It gets no gossip.
 
-A member goes offline for one of two reasons. Its answer to a later epoch (round) of the roll call clears both.
+Every member answers each round (epoch) of the *roll call*, a periodic, mesh-wide liveness check. A member goes offline
+for one of two reasons, and its answer to a later epoch clears both.
 
 - A *state update* reports it `DEAD` or `DAEMON_DOWN`. Updates are flooded to the whole mesh, and the member itself can
   refute both with `ALIVE`. Of two updates about one member, the one with the higher incarnation wins, then the later
   epoch, then the worse state. So the result does not depend on the order in which they arrive.
-- It has missed three epochs, the rounds of the mesh-wide roll call. Each node decides that for itself.
+- It has missed three epochs. Each node decides that for itself.
 """
 
 from __future__ import annotations
@@ -93,7 +94,7 @@ class _OfflineBefore(Container[NodeKey]):
 
 
 class MemberStates:
-    """`restart_grace` is how many seconds a daemon may be down. The owner has to call `expire`."""
+    """The states of all members. `expire` prunes those whose daemons have been down for `restart_grace` seconds."""
 
     def __init__(self, restart_grace: float) -> None:
         self._restart_grace = restart_grace
@@ -227,6 +228,7 @@ class MemberStates:
                 self.digest ^= self.reports_of_forgotten.pop(key).digest()
 
     def merge_if_forgotten(self, update: StateUpdate) -> None:
+        """Count an update about a garbage-collected member in the digest, and nowhere else."""
         before = self.reports_of_forgotten.get(update.member)
         if update.member not in self._forgotten or (before is not None and update.precedence <= before.precedence):
             return

@@ -1,7 +1,15 @@
 """Tracks the members that this node monitors: their timeouts, which of them need a ping, and which have timed out.
 
-This node is an *observer* of these members. `monitored_member` has the timers of each, and `failure_detector` sends the
-pings. Times are monotonic seconds. `read_until` is the time up to which this node has read all incoming messages.
+This node is an *observer* of these members. Only a peer's first two (*primary*) observers always get its heartbeats. A
+member whose heartbeats stop goes through these stages, whose timers are in `monitored_member`:
+
+1. *Silent*: a heartbeat is overdue, and `failure_detector` pings the member.
+2. *Missed*: half of the timeout is over, and a primary observer alerts the other observers.
+3. *Timed out*: the timeout is over, and this node's own link is not the cause. Pings to *control targets*, members that
+   were just heard, test that link. `is_silent` is set at the timeout even if the test fails.
+
+A timeout grows with the RTT (`margin`), and with the member's *lag*: the seconds by which it reports being behind with
+its work. Times are monotonic seconds. `read_until` is the time up to which this node has read all incoming messages.
 """
 
 from __future__ import annotations
@@ -34,13 +42,14 @@ FEW_MONITORED = 50
 
 
 class Probes:
-    """`suspect_after` is the shortest timeout."""
+    """The timers of all monitored members. A grace period is a `last_seen` in the future."""
 
     def __init__(
         self, own: NodeKey, suspect_after: float, states: MemberStates, budget: WorkBudget, grace: GracePeriods
     ) -> None:
         self._own = own
         self._suspect_after = suspect_after
+        """The shortest timeout."""
         self._states = states
         self.monitored: dict[NodeKey, MonitoredMember] = {}
         self.monitored_peers: list[MonitoredMember] = []
@@ -78,7 +87,8 @@ class Probes:
                 member = MonitoredMember(last_seen, self._timeout(key), is_primary)
             else:
                 member.set_primary(is_primary, now)
-                if self.is_metered(key) != (member.timeout == METERED_TIMEOUT):
+                was_metered = member.timeout == METERED_TIMEOUT
+                if self.is_metered(key) != was_metered:
                     member.set_timeout(self._timeout(key))
             self.monitored[key] = member
         self.monitored_peers = [member for key, member in self.monitored.items() if members.rings.is_peer(key)]
@@ -135,8 +145,8 @@ class Probes:
     def lagging_but_recently_heard(self, now: float) -> list[NodeKey]:
         """The members that report lag, but were heard so recently that no observer can have declared them dead."""
         since = now - MISSED_AFTER * self._suspect_after
-        late = ((key, each) for key, each in self.monitored.items() if each.lag and each.is_primary)
-        return [key for key, member in late if since <= member.last_seen <= now and not member.timed_out]
+        lagging = ((key, each) for key, each in self.monitored.items() if each.lag and each.is_primary)
+        return [key for key, member in lagging if since <= member.last_seen <= now and not member.timed_out]
 
     # Silence.
 
@@ -158,7 +168,8 @@ class Probes:
         return min([*pings, *(member.timeout_at() for _, member in self._may_time_out(is_cut_off))], default=inf)
 
     def take_due_pings(self, read_until: float, now: float) -> list[NodeKey]:
-        """The silent members to ping now, as far as the work budget allows. The longest waiting come first."""
+        """Advance the ping timers, and return the members to ping now, the longest waiting first, within the work
+        budget. Once one member is missed, an answer is expected from all."""
         if read_until < self.grace.for_all_until:
             self._extend_start_grace()
         due = self._pings_due(read_until, now)

@@ -1,6 +1,8 @@
-"""Prunes the members that have missed the roll call (`roll_call.py`), once their answers cannot be merely late.
+"""Prunes the members that have missed the roll call, once their answers cannot be merely late.
 
-The decision waits until this node has read its queued messages, and longer while any node reports lag (`prune_delay`).
+The *roll call* is a periodic, mesh-wide liveness check in numbered rounds (epochs), each of which every member answers.
+A node's *lag* is the number of seconds by which it is behind with its work, for example under CPU load. The decision
+waits until this node has read its queued messages, and longer while any node reports lag (`prune_delay`).
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ class PendingPrune(Struct):
     """The first and the last round (epoch) that the member has missed."""
     due_at: float
     deferred_at: float | None = None
+    """When lag first postponed the decision."""
 
 
 class Pruner:

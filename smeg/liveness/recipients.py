@@ -1,6 +1,7 @@
-"""Computes the members to which this node sends heartbeats, state updates and answers to the roll call's epochs.
+"""Addresses and rate-limits this node's liveness messages: heartbeats, state updates and answers to the roll call.
 
-All follow from the hash rings, which say who gossips with whom, and from who is offline. *Contacts* are further members
+The *roll call* is a mesh-wide liveness check in numbered rounds (epochs), whose answers are gossiped. The recipients
+follow from the hash rings, which say who gossips with whom, and from who is offline. *Contacts* are further members
 that an isolated node has found (`isolation.py`).
 """
 
@@ -48,7 +49,7 @@ class Recipients:
         """The members to which this node floods updates."""
         self._neighbouring_peers: list[NodeKey] = []
         self.own_clients: tuple[NodeKey, ...] = ()
-        """The clients that are connected to this peer."""
+        """The clients that the rings assign to this peer."""
         self._metered_clients: frozenset[NodeKey] = NOBODY
         self._connected_peers: list[NodeKey] = []
         self._replied_at: dict[NodeKey, float] = {}
@@ -94,6 +95,7 @@ class Recipients:
         return self.is_own_client(key) if self.is_peer else key in self._probes.monitored
 
     def is_own_client(self, key: NodeKey) -> bool:
+        """Whether this node monitors the member as its client. Unlike a search of `own_clients`, this is O(1)."""
         return key in self._probes.monitored and not self.members.rings.is_peer(key)
 
     def is_stray_client(self, sender: NodeKey) -> bool:
@@ -107,7 +109,7 @@ class Recipients:
         """The members with which this node exchanges the answers to epochs."""
         return list(_distinct(self._connected_peers, self._isolation.contacts))
 
-    def clients(self) -> list[NodeKey]:
+    def clients_for_answers(self) -> list[NodeKey]:
         """The clients that get the answers to epochs from this peer: its own, and those among its contacts."""
         is_peer = self.members.rings.is_peer
         contacts = [key for key in self._isolation.contacts if not is_peer(key)] if self.is_peer else ()

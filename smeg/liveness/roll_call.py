@@ -1,4 +1,4 @@
-"""Stores and encodes the answers to the mesh-wide roll call, and finds the members that have not answered.
+"""Stores and encodes the answers to the roll call, a mesh-wide liveness check, and finds who has not answered.
 
 Each round of the roll call is an *epoch*. Its answers are a bitmap over a sorted list of member keys, in which a
 member's index is its *rank*. A hash (`tag`) identifies the list. Bitmaps are merged with OR, so answers may arrive in
@@ -18,6 +18,7 @@ from smeg.rate_limits import TokenBucket
 from smeg.wire import PayloadKind, expect, pack
 
 SILENT_EPOCHS = 3
+"""A member that misses so many epochs in a row is pruned."""
 ANSWER_WINDOW = 2.0
 """Seconds after an epoch was seen in which its answers may still come; at most two intervals."""
 KEPT_EPOCHS = 6
@@ -46,7 +47,7 @@ _RANK_BYTES = 3
 
 
 class RollCall:
-    """`interval` is the time between two epochs."""
+    """The answers to the last `KEPT_EPOCHS` epochs, which begin every `interval` seconds."""
 
     def __init__(self, own: NodeKey, interval: float) -> None:
         self._own = own
@@ -57,6 +58,7 @@ class RollCall:
         self._checked_epoch = 0
         """The last epoch that was checked for silent members."""
         self._member_lists: list[Ranks] = [Ranks.of(())]
+        """The current list, followed by earlier ones."""
         self._members = Ranks.of(())
         self._expected = 0
         """The members on the list that have to answer, as bits by rank."""
@@ -148,12 +150,14 @@ class RollCall:
     # Answers.
 
     def merge(self, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
-        """Merge the answers in a message. Returns the new ones, as epochs and bits by rank. Raises
-        `RemoteError`."""
+        """Merge the answers in a message. Returns the new ones as (epoch, bitmap). Raises `RemoteError`."""
         new_answers: list[tuple[int, int]] = []
         for epoch, bits in self._decode(tag, items):
-            (self._with_unknown_list if bits is None else self._with_known_list).add(epoch)
-            if new := (bits or 0) & ~self._answers[epoch]:
+            if bits is None:
+                self._with_unknown_list.add(epoch)
+                continue
+            self._with_known_list.add(epoch)
+            if new := bits & ~self._answers[epoch]:
                 self._answers[epoch] |= new
                 new_answers.append((epoch, new))
         return new_answers

@@ -62,7 +62,7 @@ class _Choice(Struct, frozen=True):
 
     @property
     def is_fixed(self) -> bool:
-        """Whether no change in the underlay can affect this choice."""
+        """Whether no change in the underlay can affect this choice: it is pinned, or the only published address."""
         return self.is_pinned or self.published == (self.endpoint,)
 
     @property
@@ -133,7 +133,6 @@ class MemberEndpoints:
             self._unpublished.add(key)
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
-        """Use this endpoint for the member from now on."""
         if member.key not in view.direct_candidates:
             self.pin(member, endpoint)
         elif self._direct_choices.get(member.key) != endpoint:
@@ -143,7 +142,7 @@ class MemberEndpoints:
     def note_working(
         self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
     ) -> tuple[Endpoint, ...]:
-        """Remember where these WireGuard peers have answered. Returns the remembered endpoints if they have changed."""
+        """Remember where these WireGuard peers have answered. Returns the new list, or () if it is unchanged."""
         before = self._last_working
         for key in answered:
             endpoint, member = stats[key].endpoint, view.members.with_wireguard(key)
@@ -235,7 +234,7 @@ class MemberEndpoints:
             if member is None:
                 search.next_attempt_at = inf
             elif member.key in relayed:
-                # Only another handshake can help. If the relay itself is silent, another endpoint is tried for it.
+                # Only another handshake can help. A relay that does not answer has its own search.
                 search.retry(now)
                 restarted.append(key)
             elif self._try_next(member, search, view, now):
@@ -249,7 +248,8 @@ class MemberEndpoints:
         latest = self._ensure_choice(member, view, now)
         self._moved.add(member.key)
         candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
-        # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
+        # A tunnel that stopped answering may only need another handshake at the same endpoint, so this one is tried
+        # first.
         endpoint = search.choose(sorted(candidates, key=lambda each: each != latest), now)
         if endpoint is None:
             self._resolver.resolve_again(endpoints, now)

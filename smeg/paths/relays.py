@@ -74,10 +74,10 @@ def relays_of(
     preferred_peers = rings.preferred_peers(client.key, not_relaying if avoided is None else avoided)
     if not preferred_peers:
         return None
-    via = client.record.via
-    listed = [key for key in via if key not in pruned and rings.is_peer(key)]
-    keeps_listed_relay = bool(via) and via[0] in listed and via[0] not in not_relaying
-    relay = via[0] if keeps_listed_relay else preferred_peers[0]
+    listed = [key for key in client.record.via if key not in pruned and rings.is_peer(key)]
+    published = client.record.via[0] if client.record.via else None
+    is_usable = published in listed and published not in not_relaying
+    relay = published if published is not None and is_usable else preferred_peers[0]
     standby = next((key for key in preferred_peers if key != relay), None)
     return ClientRelays(relay, standby, frozenset(listed) - {relay})
 
@@ -138,13 +138,14 @@ class RelayChoice:
         """`relay` is the one that the last record listed."""
         self._own = own
         self.relay = relay
-        self._pending_move: tuple[NodeKey, float] | None = None
-        """A better peer than the relay, and when to move to it."""
+        self._better_peer: NodeKey | None = None
+        self._move_at = 0.0
+        """When to move to `_better_peer`, if there is one."""
         self._tried: frozenset[NodeKey] = frozenset()
         """Relays whose tunnels did not answer during the present search."""
         self._next_try_at: float | None = None
-        self._relay_since: tuple[NodeKey, float] | None = None
-        """The relay at the last update, and since when it has been the relay."""
+        self._last_relay: NodeKey | None = None
+        self._last_relay_since = 0.0
 
     def update(
         self,
@@ -164,19 +165,19 @@ class RelayChoice:
         """
         best = next(iter(members.rings.preferred_peers(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
-            self._pending_move = None
+            self._better_peer = None
             self._end_search()
             return
         if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
             self.relay = best
-        if self._relay_since is None or self._relay_since[0] != self.relay:
-            self._relay_since = self.relay, schedule.now
+        if self._last_relay != self.relay:
+            self._last_relay, self._last_relay_since = self.relay, schedule.now
         if self.relay in silent | unfit:
-            self._pending_move = None
-            if lag and not schedule.is_due(self._relay_since[1] + relay_move_delay(lag)):
+            self._better_peer = None
+            if lag and not schedule.is_due(self._last_relay_since + relay_move_delay(lag)):
                 return
             # An unfit relay is still better than a silent one.
-            answering = self._neighbours(members, pruned) - silent
+            answering = self._peers_with_tunnel(members, pruned) - silent
             fallback = answering if self.relay in silent else ()
             self.relay = min(answering - unfit or fallback, default=self.relay)
         if self.relay in silent:
@@ -184,19 +185,17 @@ class RelayChoice:
             return
         self._end_search()
         if best == self.relay or best in silent | unfit:
-            self._pending_move = None
+            self._better_peer = None
         else:
             self._return_to(best, schedule)
 
     def _return_to(self, best: NodeKey, schedule: Schedule) -> None:
-        if self._pending_move is None or self._pending_move[0] != best:
-            self._pending_move = best, schedule.now + RETURN_AFTER
-        if schedule.is_due(self._pending_move[1]):
-            self.relay = best
-            self._pending_move = None
+        if self._better_peer != best:
+            self._better_peer, self._move_at = best, schedule.now + RETURN_AFTER
+        if schedule.is_due(self._move_at):
+            self.relay, self._better_peer = best, None
 
-    def _neighbours(self, members: Members, pruned: frozenset[NodeKey]) -> frozenset[NodeKey]:
-        """The peers with which this client has a tunnel."""
+    def _peers_with_tunnel(self, members: Members, pruned: frozenset[NodeKey]) -> frozenset[NodeKey]:
         own = members.get(self._own)
         own_relays = Relays(members, pruned).of(own) if own is not None else None
         return own_relays.all() if own_relays is not None else frozenset()

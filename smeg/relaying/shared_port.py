@@ -133,6 +133,7 @@ class SharedPort:
             else:
                 _send_from_candidates(port, packet, endpoint)
         if responses:
+            # The socket filter has to accept the new sessions before their responses let data follow.
             self._update_filter(port, now)
         for packet, endpoint in responses:
             _send_from_candidates(port, packet, endpoint)
@@ -185,7 +186,7 @@ class SharedPort:
             port.offload(flows)
 
     def _update_filter(self, port: WireGuardPort, now: float) -> None:
-        """Extend the socket filter to new sessions, before their responses are forwarded and data can follow."""
+        """Let the socket filter pass the data packets of the relayed sessions, and schedule their offload."""
         sessions = self._table.receiver_indexes()
         if sessions != self._filtered_indexes:
             self._offload_at = min(self._offload_at, self._table.next_offload(now))
@@ -215,7 +216,7 @@ class SharedPort:
     def close(self) -> None:
         """Close the port. The kernel goes on forwarding the packets of all sessions."""
         if self._port is not None:
-            self._offload(self._port, inf)
+            self._offload(self._port, now=inf)
         self._close_port()
 
     def _close_port(self) -> None:
@@ -233,5 +234,5 @@ def _send_from_candidates(port: WireGuardPort, packet: bytes, to: Endpoint) -> N
 def _newest_initiations_first(packets: list[tuple[Endpoint, bytes]]) -> list[tuple[Endpoint, bytes]]:
     """Reverses the order of the initiations in a backlog. A sender accepts a response only to its newest one, and
     WireGuard ignores all but the first of a sender's burst."""
-    initiations = [each for each in packets if each[1][:4] == INITIATION]
-    return [initiations.pop() if each[1][:4] == INITIATION else each for each in packets]
+    initiations = [(source, packet) for source, packet in packets if packet[:4] == INITIATION]
+    return [initiations.pop() if packet[:4] == INITIATION else (source, packet) for source, packet in packets]

@@ -101,6 +101,7 @@ class _Session(Struct):
     """The two members whose session it is."""
     until: float
     offload_at: float = -inf
+    """When the kernel takes over the forwarding. `inf` until `OFFLOAD_PACKETS` have passed."""
     packets: int = 0
 
 
@@ -108,13 +109,13 @@ class RelayTable:
     """The sessions that one interface relays, by the members' WireGuard keys. Times are monotonic seconds."""
 
     def __init__(self, own: bytes) -> None:
-        """`own`: the public key of the interface."""
         self._own_mac1_key = mac_key(own)
         self._mac1_keys: dict[bytes, bytes] = {}
         """The key of `mac1` in packets to each member. The members of the latest handshakes are last."""
         self._direct: dict[bytes, Endpoint] = {}
+        """The endpoints of the current neighbours."""
         self._endpoints: dict[bytes, Endpoint] = {}
-        """The endpoint of each neighbour."""
+        """The endpoints of the current and the former neighbours."""
         self._former_neighbours: dict[bytes, tuple[Endpoint, float]] = {}
         """Members that were neighbours recently: their endpoints, and until when they count."""
         self._neighbours: dict[Endpoint, bytes] = {}
@@ -137,7 +138,8 @@ class RelayTable:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
         relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
         gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}
-        recent = {key: each for key, each in self._former_neighbours.items() if key in relayed and now < each[1]}
+        former = self._former_neighbours.items()
+        recent = {key: (address, until) for key, (address, until) in former if key in relayed and now < until}
         self._former_neighbours = recent | {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
         self._direct = {
             key: tunnel.endpoint
@@ -223,12 +225,8 @@ class RelayTable:
         request = neighbour, packet[4:8]
         # A packet that comes again is in a loop of relays that disagree about the path. A copied index would end
         # the session or the initiation that has it.
-        if (
-            neighbour == sender
-            or request in self._initiations
-            or request in self._sessions
-            or self._crosses(member, sender, now)
-        ):
+        is_repeated = request in self._initiations or request in self._sessions
+        if neighbour == sender or is_repeated or self._crosses(member, sender, now):
             return None
         self._initiations[request] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
         return self._endpoints.get(neighbour)
@@ -256,6 +254,7 @@ class RelayTable:
         )
 
     def _route_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+        # A response has the responder's new index, followed by the index from the initiation.
         index, request = packet[4:8], (sender, packet[8:12])
         initiation = self._initiations.get(request)
         if initiation is None or (initiation.neighbour, index) in self._sessions:
@@ -267,9 +266,9 @@ class RelayTable:
         # The neighbour may be another relay. Only the response shows which member has started the handshake.
         ends = frozenset({initiation.member, self._find_receiver(packet) or initiation.neighbour})
         is_renewal = any(each.ends == ends and each.offload_at <= now for each in self._sessions.values())
-        times = now + RELAYED_SESSION_LIFETIME, now + (RENEWAL_OFFLOAD_AFTER if is_renewal else inf)
-        self._sessions[request] = _Session(initiation.neighbour, ends, *times)
-        self._sessions[initiation.neighbour, index] = _Session(sender, ends, *times)
+        until, offload_at = now + RELAYED_SESSION_LIFETIME, now + (RENEWAL_OFFLOAD_AFTER if is_renewal else inf)
+        self._sessions[request] = _Session(initiation.neighbour, ends, until, offload_at)
+        self._sessions[initiation.neighbour, index] = _Session(sender, ends, until, offload_at)
         return self._endpoints.get(initiation.neighbour)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:

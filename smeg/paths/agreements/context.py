@@ -29,7 +29,7 @@ class PathContext:
         self.own = own
         self.members = Members()
         self.margin = TimeoutMargin[NodeKey]()
-        """The seconds to add to timeouts because of slow links and lagging peers."""
+        """The seconds to add to timeouts because of slow links and overloaded peers."""
         self.pruned: frozenset[NodeKey] = frozenset()
         self.offline: frozenset[NodeKey] = frozenset()
         """Members without gossip: pruned, with their daemon down, or (on a client) its peers that have timed out."""
@@ -96,8 +96,8 @@ class PathContext:
 
     def grant_grace(self, members: Iterable[NodeKey], now: float) -> None:
         """Discount the silence of these tunnels until now, because a daemon is back or an address has changed."""
-        returns = self._grace_began_at | dict.fromkeys(members, now)
-        self._grace_began_at = {key: at for key, at in returns.items() if key in self.silent or now < at + RETURN_GRACE}
+        began = self._grace_began_at | dict.fromkeys(members, now)
+        self._grace_began_at = {key: at for key, at in began.items() if key in self.silent or now < at + RETURN_GRACE}
 
     def silent_since(self, key: NodeKey) -> float:
         """Since when a tunnel has been silent although the member's daemon runs."""
@@ -175,9 +175,9 @@ class PathContext:
             record, reached_at = self.members[key].record, self.endpoint_of(key)
             if not record.diallable:
                 continue
-            if reached_at is None or not (
-                is_private(reached_at.host) and on_local_networks([reached_at], self.own_endpoints)
-            ):
+            if reached_at is None or not is_private(reached_at.host):
+                return False
+            if not on_local_networks([reached_at], self.own_endpoints):
                 return False
             is_forwarded |= any(may_be_public_ipv4(at.host) and at.port in own_ports for at in record.wireguard)
         return is_forwarded

@@ -1,6 +1,6 @@
 """Negotiates paths with single members: the sans-I/O logic of the Paths actor, which dispatches to these parts.
 
-- If the tunnel between two peers does not answer, a third peer relays (`detours.py`).
+- If the tunnel between two peers does not answer, a third peer relays: a *detour* (`detours.py`).
 - A client punches holes for direct paths to the members that it exchanges packets with (`direct_paths.py`).
 - If UDP does not get through, a tunnel goes over TCP (`tcp_fallback.py`).
 - A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
@@ -90,9 +90,8 @@ class Paths(Scheduled):
                 self._direct.drop_rekeyed(message.members)
                 self._context.update(message)
                 self._router.numbers.keep_only(message.members)
-                self._direct_requests = {
-                    pair: number for pair, number in self._direct_requests.items() if pair[0] in message.members
-                }
+                requests = self._direct_requests.items()
+                self._direct_requests = {(by, to): number for (by, to), number in requests if by in message.members}
                 return self._resume(now)
             case m.LivenessChanged():
                 suspicions = self._direct.suspect(message.pruned - self._context.pruned)
@@ -223,8 +222,9 @@ class Paths(Scheduled):
                 return [m.TestStepReceived(self._mesh, author, message.body)]
             case Kind.RENUMBER:
                 self._router.numbers.continue_from(author, message.number)
-            case _ if author not in self._context.pruned and self._router.numbers.take_if_new(author, message.number):
-                return self._handle_path_request(message, sender, now)
+            case _ if author not in self._context.pruned:
+                is_new = self._router.numbers.take_if_new(author, message.number)
+                return self._handle_path_request(message, sender, now) if is_new else []
         return []
 
     def _handle_path_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
@@ -246,13 +246,13 @@ class Paths(Scheduled):
         """Forward a message between two other members, adding the author's observed endpoint as STUN would."""
         context = self._context
         between_peers = context.is_live_peer(message.author) and context.is_live_peer(message.to)
+        if not context.members.rings.is_peer(context.own):
+            return []
         if between_peers and not (context.reaches(message.author) and context.reaches(message.to)):
             return []
         try:
             with_source = message.forwarded(context.endpoint_of(message.author) if message.hops == 0 else None)
         except RemoteError:
-            return []
-        if not context.members.rings.is_peer(context.own):
             return []
         if between_peers:
             self._relays_until = now + RELAY_ROLE_SECONDS

@@ -90,9 +90,7 @@ class Detours:
         self._router = router
         self._random = random
         self._detours: dict[NodeKey, Detour] = {}
-        """The peers whose packets take a detour, or should."""
         self._tcp_relays: frozenset[NodeKey] = frozenset()
-        """The peers that are reached over TCP and can relay."""
 
     def hops(self) -> dict[NodeKey, NodeKey]:
         return {key: detour.relay for key, detour in sorted(self._detours.items()) if detour.relay is not None}
@@ -120,6 +118,7 @@ class Detours:
                 self._detours[key] = Detour(changed_at=now)
         by_tcp = frozenset(key for key in context.tcp.initiated if key not in context.silent)
         if by_tcp - self._tcp_relays:
+            # A new relay is available, so end all pauses.
             for detour in self._detours.values():
                 detour.paused_until = 0.0
         self._tcp_relays = by_tcp
@@ -129,18 +128,21 @@ class Detours:
                 del self._detours[key]
                 continue
             self._expire(detour, schedule)
-            if detour.pending is not None or not self._poll_request_due(key, detour, schedule):
-                continue
-            if not context.is_unreachable(key):
-                if detour.relay is None:
-                    del self._detours[key]
-                else:
-                    out += self._request(key, detour, Kind.DIRECT, detour.relay, now)
-            elif (relay := self._choose_relay(key, detour)) is not None:
-                out += self._request(key, detour, Kind.RELAY, relay, now)
-            else:
-                detour.pause(now)
+            if detour.pending is None and self._poll_request_due(key, detour, schedule):
+                out += self._negotiate(key, detour, now)
         return out
+
+    def _negotiate(self, key: NodeKey, detour: Detour, now: float) -> list[Message]:
+        """Ask for a relay while the direct path fails, and for the direct path once it works again."""
+        if self._context.is_unreachable(key):
+            if (relay := self._choose_relay(key, detour)) is not None:
+                return self._request(key, detour, Kind.RELAY, relay, now)
+            detour.pause(now)
+        elif detour.relay is not None:
+            return self._request(key, detour, Kind.DIRECT, detour.relay, now)
+        else:
+            del self._detours[key]
+        return []
 
     def _expire(self, detour: Detour, schedule: Schedule) -> None:
         """Give up a relay that is no longer reachable, and a request that has timed out."""

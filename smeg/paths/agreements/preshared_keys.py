@@ -8,7 +8,8 @@ without any effect on the session. But a handshake fails if their keys differ. S
 3. As soon as the other end has confirmed, it switches, too. Without a confirmation, it asks again.
 
 If a handshake fails, or a member is back, the two ends compare key fingerprints, and drop a key that one has lost in a
-restart. The messages are signed, so an attacker who can only drop packets cannot force this downgrade.
+restart: the coordinator sends `SWITCH`, and the other end asks for that with `RESYNC`. The messages are signed, so an
+attacker who can only drop packets cannot force this downgrade.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ USED_FOR = 10.0
 ASK_FOR_OFFER_AFTER = 30.0
 """Seconds for which the other end waits for the coordinator's offer before it asks for one."""
 FORGET_AFTER = 600.0
-"""Seconds after which a pair is forgotten if it has no tunnel, or neither packets nor a key."""
+"""Seconds after which a member's state is dropped if it has no tunnel, or neither packets nor a key."""
 MAX_TUNNELS = 1000
 """The most tunnels that have a key."""
 REQUEST_RATE = 2.0
@@ -59,6 +60,7 @@ REASON_BY_REFUSAL = {
     m.NoKeyReason.OFF: m.NoKeyReason.OFF_THERE,
     m.NoKeyReason.UNSUPPORTED: m.NoKeyReason.UNSUPPORTED_THERE,
 }
+"""Translates the other end's reason for a refusal into the reason that this node reports."""
 
 
 class KeyNegotiator:
@@ -73,15 +75,14 @@ class KeyNegotiator:
         self._no_key_reason: m.NoKeyReason | None = None
         if self._ml_kem is None:
             self._no_key_reason = m.NoKeyReason.UNSUPPORTED if is_enabled else m.NoKeyReason.OFF
-        self._pairs: dict[NodeKey, KeyState] = {}
+        self._states: dict[NodeKey, KeyState] = {}
         self._in_use = TunnelsInUse()
         self._polled_at = 0.0
-        """When the state of WireGuard was last read."""
         self._rate_limit = TokenBucket(REQUEST_RATE, REQUEST_BURST)
         self._applied: m.PresharedApplied | None = None
         self._inherited: Mapping[bytes, Secret] = {}
         """The keys that the previous daemon has left on the interface. Kept until the members are known."""
-        self._silent_since: dict[NodeKey, float] = {}
+        self._failing_since: dict[NodeKey, float] = {}
         """The members whose tunnels do not complete a handshake, directly or through a relay."""
         self._deferred: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}
         """The last comparison that each member asked for before the interface was ready, and its last hop."""
@@ -102,44 +103,44 @@ class KeyNegotiator:
         self._polled_at = now
         in_use = self._in_use.update(self._context.stats, now)
         if self._try_initialise(now):
-            for pair in self._pairs_of(in_use):
-                pair.note_traffic(now)
+            for state in self._ensure_states(in_use):
+                state.note_traffic(now)
 
-    def _pairs_of(self, wireguard: Collection[bytes]) -> list[KeyState]:
-        """The pairs for those of these WireGuard keys that belong to members. Missing ones are created."""
-        pairs = {pair.wireguard: pair for pair in self._pairs.values()}
-        for member in [self._context.members.with_wireguard(key) for key in sorted(wireguard) if key not in pairs]:
-            if member is not None and (pair := self._ensure_pair(member.key)) is not None:
-                pairs[pair.wireguard] = pair
-        return [pairs[key] for key in wireguard if key in pairs]
+    def _ensure_states(self, public_keys: Collection[bytes]) -> list[KeyState]:
+        """The states for those of these WireGuard keys that belong to members. Missing ones are created."""
+        known = {state.wireguard: state for state in self._states.values()}
+        for member in [self._context.members.with_wireguard(each) for each in sorted(public_keys) if each not in known]:
+            if member is not None and (state := self._ensure_state(member.key)) is not None:
+                known[state.wireguard] = state
+        return [known[each] for each in public_keys if each in known]
 
-    def _ensure_pair(self, key: NodeKey) -> KeyState | None:
-        """The pair with a member, created if necessary. None if there are too many pairs."""
-        wireguard = self._context.members[key].certified.wireguard
-        pair = self._pairs.get(key)
-        if pair is not None and pair.wireguard == wireguard:
-            return pair
-        if pair is None and len(self._pairs) >= MAX_TUNNELS:
+    def _ensure_state(self, node: NodeKey) -> KeyState | None:
+        """A member's state, created if necessary. None if `MAX_TUNNELS` is reached."""
+        wireguard = self._context.members[node].certified.wireguard
+        state = self._states.get(node)
+        if state is not None and state.wireguard == wireguard:
+            return state
+        if state is None and len(self._states) >= MAX_TUNNELS:
             return None
-        pair = self._pairs[key] = KeyState(wireguard)
-        return pair
+        state = self._states[node] = KeyState(wireguard)
+        return state
 
     def _try_initialise(self, now: float) -> bool:
-        """Set up the pairs for this node's WireGuard key. False until the members and the interface are known."""
+        """Set up the states for this node's WireGuard key. False until the members and the interface are known."""
         own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
             return False
         if own.certified.wireguard == self._wanted.own:
             return True
         # With another WireGuard key all tunnels are new.
-        self._pairs.clear()
+        self._states.clear()
         if self._inherited:
-            for key, member in self._context.members.table.items():
+            for node, member in self._context.members.table.items():
                 inherited = self._inherited.get(member.certified.wireguard)
-                if inherited is not None and (pair := self._ensure_pair(key)) is not None:
-                    pair.use_key(inherited, now)
+                if inherited is not None and (state := self._ensure_state(node)) is not None:
+                    state.use_key(inherited, now)
                     # The age of this key is unknown.
-                    pair.agreed_at = None
+                    state.agreed_at = None
         self._inherited = {}
         self._wanted = replace(self._wanted, own=own.certified.wireguard)
         return True
@@ -149,207 +150,214 @@ class KeyNegotiator:
         if not self._try_initialise(now):
             return []
         context, deferred, self._deferred = self._context, self._deferred, {}
-        out = [each for key in deferred if key in context.members for each in self.receive(*deferred[key], now)]
-        relayed = {key: self._silent_since.get(key, now) for key in sorted(context.silent_through_relay)}
-        self._silent_since = {key: silence.since for key, silence in context.silent.items()} | relayed
-        for key in islice(self._silent_since, REQUEST_BURST):
-            # The pair is needed even without a key here, because the other end may have one that this host has lost.
-            if key in context.members:
-                self._ensure_pair(key)
-        for key, pair in list(self._pairs.items()):
-            member = context.members.get(key)
-            if member is None or member.certified.wireguard != pair.wireguard or self._is_expired(key, pair, now):
-                del self._pairs[key]
+        out = [each for node in deferred if node in context.members for each in self.receive(*deferred[node], now)]
+        self._track_failing_tunnels(now)
+        self._drop_obsolete_states(now)
         out += self._publish_wanted_keys()
-        for key, pair in sorted(self._pairs.items()):
-            if key in context.pruned or key in context.daemon_down:
-                # A member that returns may have lost its key.
-                pair.needs_sync = pair.key is not None
-                pair.proposed = pair.key
-                pair.reset_pause()
+        for node, state in sorted(self._states.items()):
+            if node in context.pruned or node in context.daemon_down:
+                # A member that returns may have lost its preshared key.
+                state.needs_sync = state.key is not None
+                state.proposed = state.key
+                state.reset_pause()
             else:
-                out += [*self._confirm(key, pair), *self._advance(key, pair, now)]
-                schedule.wake_at(self._deadline(pair))
+                out += [*self._confirm(node, state), *self._advance(node, state, now)]
+                schedule.wake_at(self._deadline(state))
         return [*out, *self._publish_wanted_keys(), *self._report()]
 
-    def _is_expired(self, key: NodeKey, pair: KeyState, now: float) -> bool:
-        assert self._applied is not None
-        last = max(pair.last_used_at, pair.received_at, pair.compared_at)
-        idle = pair.pending is None and key not in self._silent_since and now >= last + FORGET_AFTER
-        return idle and (pair.key is None or (self._is_applied() and pair.wireguard not in self._applied.keys))
+    def _track_failing_tunnels(self, now: float) -> None:
+        context = self._context
+        relayed = {node: self._failing_since.get(node, now) for node in sorted(context.silent_through_relay)}
+        self._failing_since = {node: silence.since for node, silence in context.silent.items()} | relayed
+        for node in islice(self._failing_since, REQUEST_BURST):
+            # The other end may have a preshared key that this host has lost.
+            if node in context.members:
+                self._ensure_state(node)
 
-    def _advance(self, key: NodeKey, pair: KeyState, now: float) -> list[Message]:
-        if pair.pending is not None and now >= pair.pending.until:
-            pair.note_timeout(now)
-        if pair.pending is not None or now < pair.paused_until:
+    def _drop_obsolete_states(self, now: float) -> None:
+        for node, state in list(self._states.items()):
+            member = self._context.members.get(node)
+            if member is None or member.certified.wireguard != state.wireguard or self._is_expired(node, state, now):
+                del self._states[node]
+
+    def _is_expired(self, node: NodeKey, state: KeyState, now: float) -> bool:
+        assert self._applied is not None
+        last = max(state.last_used_at, state.received_at, state.compared_at)
+        idle = state.pending is None and node not in self._failing_since and now >= last + FORGET_AFTER
+        return idle and (state.key is None or (self._is_applied() and state.wireguard not in self._applied.keys))
+
+    def _advance(self, node: NodeKey, state: KeyState, now: float) -> list[Message]:
+        if state.pending is not None and now >= state.pending.until:
+            state.note_timeout(now)
+        if state.pending is not None or now < state.paused_until:
             return []
-        must_compare = self._needs_comparison(key, pair, now)
-        is_coordinator = self._is_coordinator(key)
-        if self._context.members[key].record.protocol < Since.PRESHARED_KEYS:
-            pair.no_key_reason = m.NoKeyReason.OLDER
-            pair.needs_sync = False
+        must_compare = self._needs_comparison(node, state, now)
+        is_coordinator = self._is_coordinator(node)
+        if self._context.members[node].record.protocol < Since.PRESHARED_KEYS:
+            state.no_key_reason = m.NoKeyReason.OLDER
+            state.needs_sync = False
             if must_compare:
                 # The member had a newer version when the two agreed. It has lost the key with its tunnel.
-                pair.use_key(None, now)
+                state.use_key(None, now)
             return []
-        if pair.no_key_reason is m.NoKeyReason.OLDER:
-            pair.no_key_reason = None
-        if self._no_key_reason is not None and pair.key is not None:
-            pair.propose(None)
-        elif must_compare or (is_coordinator and pair.next_key is not None and self._has_fresh_session(pair, now)):
-            pair.propose(pair.next_key or pair.key)
-        return self._send_next_request(key, pair, is_coordinator, now)
+        if state.no_key_reason is m.NoKeyReason.OLDER:
+            state.no_key_reason = None
+        if self._no_key_reason is not None and state.key is not None:
+            state.propose(None)
+        elif must_compare or (is_coordinator and state.next_key is not None and self._has_fresh_session(state, now)):
+            state.propose(state.next_key or state.key)
+        return self._send_next_request(node, state, is_coordinator, now)
 
-    def _send_next_request(self, key: NodeKey, pair: KeyState, is_coordinator: bool, now: float) -> list[Message]:
-        may_offer = now < pair.last_used_at + USED_FOR and now >= pair.next_offer_at and self._no_key_reason is None
-        used_for = now - pair.first_used_at - self._context.margin.key_delay
+    def _send_next_request(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
+        may_offer = now < state.last_used_at + USED_FOR and now >= state.next_offer_at and self._no_key_reason is None
+        used_for = now - state.first_used_at - self._context.margin.key_delay
         if not is_coordinator:
-            awaits_offer = may_offer and pair.key is None and used_for >= ASK_FOR_OFFER_AFTER
-            body = KeyMessage(Step.RESYNC, fingerprint(pair.key), refusal=self._no_key_reason)
-            return self._ask(key, pair, body, now) if pair.needs_sync or awaits_offer else []
-        if pair.needs_sync:
+            awaits_offer = may_offer and state.key is None and used_for >= ASK_FOR_OFFER_AFTER
+            body = KeyMessage(Step.RESYNC, fingerprint(state.key), refusal=self._no_key_reason)
+            return self._ask(node, state, body, now) if state.needs_sync or awaits_offer else []
+        if state.needs_sync:
             # This end's interface has to have the key before the other end is told to rely on it.
-            body = KeyMessage(Step.SWITCH, fingerprint(pair.proposed), refusal=self._no_key_reason)
-            return self._ask(key, pair, body, now) if self._is_applied() else []
-        is_offer_due = used_for >= 0 if pair.agreed_at is None else now >= pair.agreed_at + RENEW_AFTER
-        if self._ml_kem is None or not may_offer or not is_offer_due or pair.next_key is not None:
+            body = KeyMessage(Step.SWITCH, fingerprint(state.proposed), refusal=self._no_key_reason)
+            return self._ask(node, state, body, now) if self._is_applied() else []
+        is_offer_due = used_for >= 0 if state.agreed_at is None else now >= state.agreed_at + RENEW_AFTER
+        if self._ml_kem is None or not may_offer or not is_offer_due or state.next_key is not None:
             return []
         seed, public = offer(self._entropy, self._ml_kem)
-        return self._ask(key, pair, KeyMessage(Step.OFFER, data=public), now, seed)
+        return self._ask(node, state, KeyMessage(Step.OFFER, data=public), now, seed)
 
-    def _deadline(self, pair: KeyState) -> float | None:
-        """When an answer is due, or another request."""
-        if pair.pending is not None:
-            return pair.pending.until
-        return pair.paused_until if pair.needs_sync and self._is_applied() else None
+    def _deadline(self, state: KeyState) -> float | None:
+        if state.pending is not None:
+            return state.pending.until
+        return state.paused_until if state.needs_sync and self._is_applied() else None
 
-    def _is_coordinator(self, key: NodeKey) -> bool:
-        """Whether this node coordinates the pair. A client is preferred, because it sends straight to its relay."""
-        own, other = self._context.members[self._context.own], self._context.members[key]
-        return own.role is Role.CLIENT if own.role is not other.role else own.key < key
+    def _is_coordinator(self, node: NodeKey) -> bool:
+        """Whether this node is the coordinator. A client is preferred, because it sends straight to its relay."""
+        own, other = self._context.members[self._context.own], self._context.members[node]
+        return own.role is Role.CLIENT if own.role is not other.role else own.key < node
 
-    def _last_handshake(self, pair: KeyState) -> float | None:
-        tunnel = self._context.stats.get(pair.wireguard)
+    def _last_handshake(self, state: KeyState) -> float | None:
+        tunnel = self._context.stats.get(state.wireguard)
         return self._polled_at - tunnel.age if tunnel is not None and tunnel.age is not None else None
 
-    def _has_fresh_session(self, pair: KeyState, now: float) -> bool:
-        handshake_at = self._last_handshake(pair)
+    def _has_fresh_session(self, state: KeyState, now: float) -> bool:
+        handshake_at = self._last_handshake(state)
         return handshake_at is not None and now < handshake_at + SWITCH_WINDOW
 
-    def _needs_comparison(self, key: NodeKey, pair: KeyState, now: float) -> bool:
+    def _needs_comparison(self, node: NodeKey, state: KeyState, now: float) -> bool:
         """Whether a handshake is overdue, and the two have not compared their keys since."""
-        if key in self._silent_since:
-            return pair.compared_at < self._silent_since[key]
-        handshake_at = self._last_handshake(pair)
-        is_used = now < pair.last_used_at + USED_FOR
-        return is_used and handshake_at is not None and pair.compared_at < handshake_at + OVERDUE_AFTER <= now
+        if node in self._failing_since:
+            return state.compared_at < self._failing_since[node]
+        handshake_at = self._last_handshake(state)
+        is_used = now < state.last_used_at + USED_FOR
+        return is_used and handshake_at is not None and state.compared_at < handshake_at + OVERDUE_AFTER <= now
 
     def _ask(
-        self, key: NodeKey, pair: KeyState, body: KeyMessage, now: float, seed: Secret | None = None
+        self, node: NodeKey, state: KeyState, body: KeyMessage, now: float, seed: Secret | None = None
     ) -> list[Message]:
         if not self._rate_limit.take(now):
-            pair.paused_until = now + RATE_LIMIT_PAUSE
+            state.paused_until = now + RATE_LIMIT_PAUSE
             return []
-        message = self._router.new_message(Kind.KEY, key, pack(body))
-        timeout = ANSWER_TIMEOUT + 2 * self._context.margin.through_peers(key) + pair.pause
-        pair.pending = KeyRequest(body.step, message.number, now + timeout, seed)
-        are_both_peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
-        return [self._router.via(key, message)] if are_both_peers else self._router.via_relays(message)
+        message = self._router.new_message(Kind.KEY, node, pack(body))
+        timeout = ANSWER_TIMEOUT + 2 * self._context.margin.through_peers(node) + state.pause
+        state.pending = KeyRequest(body.step, message.number, now + timeout, seed)
+        are_both_peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, node))
+        return [self._router.via(node, message)] if are_both_peers else self._router.via_relays(message)
 
     def _parties(self, initiator: NodeKey, responder: NodeKey) -> Parties:
-        one, two = ((key, self._context.members[key].certified.wireguard) for key in (initiator, responder))
+        one, two = ((node, self._context.members[node].certified.wireguard) for node in (initiator, responder))
         return Parties(self._context.mesh, one, two)
 
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
-        """Handles a message from the other end. Raises `RemoteError`."""
+        """Handle a message from the other end. Its `key` field is a fingerprint. Raises `RemoteError`."""
         body = read(message.body)
         if not self._try_initialise(now):
             # After a reboot the others ask at once whether this node still has their keys.
             if body.step in (Step.RESYNC, Step.SWITCH) and len(self._deferred) < MAX_TUNNELS:
                 self._deferred[message.author] = message, sender
             return []
-        pair = self._ensure_pair(message.author)
-        if pair is None:
+        state = self._ensure_state(message.author)
+        if state is None:
             return []
-        request = pair.pending if pair.pending is not None and pair.pending.number == body.reply_to else None
-        if request is None and message.number <= pair.last_number:
+        request = state.pending if state.pending is not None and state.pending.number == body.reply_to else None
+        if request is None and message.number <= state.last_number:
             return []
-        pair.last_number = max(pair.last_number, message.number)
-        pair.received_at = now
-        pair.no_key_reason = REASON_BY_REFUSAL[body.refusal]
+        state.last_number = max(state.last_number, message.number)
+        state.received_at = now
+        state.no_key_reason = REASON_BY_REFUSAL[body.refusal]
         match body.step, self._is_coordinator(message.author):
             case Step.OFFER, False:
-                return self._answer_offer(pair, message, body, sender)
+                return self._answer_offer(state, message, body, sender)
             case Step.SWITCH, False:
-                is_unknown = body.key not in (fingerprint(pair.key), fingerprint(pair.next_key))
-                self._note_handshake_needed(pair, message.author, is_unknown)
-                pair.use_key(pair.key_with_fingerprint(body.key) if self._no_key_reason is None else None, now)
-                pair.note_keys_equal(now)
-                pair.pending_reply = message.number, sender
-                if pair.key is None:
-                    # The other end has to offer another key.
-                    pair.note_refusal(now)
+                self._switch_key(state, message, body, sender, now)
             case Step.ACCEPT, True if request is not None and request.seed is not None:
-                self._finish_offer(pair, message.author, body, request.seed, now)
+                self._finish_offer(state, message.author, body, request.seed, now)
             case Step.CONFIRM, True if request is not None and request.step is Step.SWITCH:
-                differs = pair.keys_differ or body.key != fingerprint(pair.proposed)
-                self._note_handshake_needed(pair, message.author, differs)
-                pair.use_key(pair.key_with_fingerprint(body.key), now)
-                pair.note_keys_equal(now)
+                differs = state.keys_differ or body.key != fingerprint(state.proposed)
+                self._note_handshake_needed(state, message.author, differs)
+                state.use_key(state.key_with_fingerprint(body.key), now)
+                state.note_keys_equal(now)
             case Step.RESYNC, True:
-                pair.keys_differ = body.key != fingerprint(pair.key)
-                pair.use_key(pair.key_with_fingerprint(body.key), now)
-                pair.propose(pair.key)
-                pair.pending = None
-                pair.note_traffic(now)
-                pair.reset_pause()
+                state.keys_differ = body.key != fingerprint(state.key)
+                state.use_key(state.key_with_fingerprint(body.key), now)
+                state.propose(state.key)
+                state.pending = None
+                state.note_traffic(now)
+                state.reset_pause()
         return []
 
-    def _note_handshake_needed(self, pair: KeyState, key: NodeKey, differs: bool) -> None:
-        """Both ends will have the same key. Start a handshake if different keys have prevented one."""
-        pair.needs_handshake = key in self._silent_since or (differs and self._last_handshake(pair) is None)
+    def _switch_key(self, state: KeyState, message: PathMessage, body: KeyMessage, sender: NodeKey, now: float) -> None:
+        """Use the preshared key whose fingerprint the coordinator has sent, or none if it is unknown here."""
+        is_unknown = body.key not in (fingerprint(state.key), fingerprint(state.next_key))
+        self._note_handshake_needed(state, message.author, is_unknown)
+        state.use_key(state.key_with_fingerprint(body.key) if self._no_key_reason is None else None, now)
+        state.note_keys_equal(now)
+        state.pending_reply = message.number, sender
+        if state.key is None:
+            # The coordinator has to offer another key.
+            state.note_refusal(now)
 
-    def _answer_offer(self, pair: KeyState, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
-        """Answer an offer, with a ciphertext or a refusal."""
-        pair.pending = None
+    def _note_handshake_needed(self, state: KeyState, node: NodeKey, differs: bool) -> None:
+        """Both ends will have the same key. Start a handshake if different keys have prevented one."""
+        state.needs_handshake = node in self._failing_since or (differs and self._last_handshake(state) is None)
+
+    def _answer_offer(self, state: KeyState, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
+        state.pending = None
         ciphertext = b""
         if self._ml_kem is not None:
-            ciphertext, pair.next_key = accept(body.data, self._parties(message.author, message.to), self._ml_kem)
-        content = KeyMessage(Step.ACCEPT, fingerprint(pair.next_key), message.number, self._no_key_reason, ciphertext)
+            ciphertext, state.next_key = accept(body.data, self._parties(message.author, message.to), self._ml_kem)
+        content = KeyMessage(Step.ACCEPT, fingerprint(state.next_key), message.number, self._no_key_reason, ciphertext)
         return [self._router.via(sender, self._router.new_message(Kind.KEY, message.author, pack(content)))]
 
-    def _finish_offer(self, pair: KeyState, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
-        """Handle the answer to an offer."""
+    def _finish_offer(self, state: KeyState, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
         assert self._ml_kem is not None, "this node has made an offer"
         if body.refusal is not None:
-            pair.note_refusal(now)
+            state.note_refusal(now)
             return
-        key = complete(seed, body.data, self._parties(self._context.own, author), self._ml_kem)
-        if fingerprint(key) == body.key:
-            pair.pending = None
-            pair.next_key = key
+        agreed = complete(seed, body.data, self._parties(self._context.own, author), self._ml_kem)
+        if fingerprint(agreed) == body.key:
+            state.pending = None
+            state.next_key = agreed
         else:
             # One of the two does not know yet that the other has a new WireGuard key.
-            pair.note_timeout(now)
+            state.note_timeout(now)
 
-    def _confirm(self, key: NodeKey, pair: KeyState) -> list[Message]:
+    def _confirm(self, node: NodeKey, state: KeyState) -> list[Message]:
         """Once the interface has the key, confirm it to the other end, and start a handshake if one is needed."""
         if not self._is_applied():
             return []
         out: list[Message] = []
-        if pair.pending_reply is not None:
-            number, sender = pair.pending_reply
-            pair.pending_reply = None
-            content = KeyMessage(Step.CONFIRM, fingerprint(pair.key), number, self._no_key_reason)
-            out.append(self._router.via(sender, self._router.new_message(Kind.KEY, key, pack(content))))
-        if pair.needs_handshake:
-            pair.needs_handshake = False
-            out.append(m.RestartTunnel(self._context.mesh, pair.wireguard))
+        if state.pending_reply is not None:
+            number, sender = state.pending_reply
+            state.pending_reply = None
+            content = KeyMessage(Step.CONFIRM, fingerprint(state.key), number, self._no_key_reason)
+            out.append(self._router.via(sender, self._router.new_message(Kind.KEY, node, pack(content))))
+        if state.needs_handshake:
+            state.needs_handshake = False
+            out.append(m.RestartTunnel(self._context.mesh, state.wireguard))
         return out
 
     def _publish_wanted_keys(self) -> list[Message]:
-        """Tell the interface which keys it should have, if they have changed."""
-        keys = {pair.wireguard: pair.key for pair in self._pairs.values() if pair.key is not None}
+        keys = {state.wireguard: state.key for state in self._states.values() if state.key is not None}
         if keys == self._wanted.keys:
             return []
         self._wanted = replace(self._wanted, version=self._wanted.version + 1, keys=keys)
@@ -357,8 +365,8 @@ class KeyNegotiator:
 
     def _report(self) -> list[Message]:
         tunnels = {
-            key: pair.status(self._last_handshake(pair))
-            for key, pair in self._pairs.items()
-            if pair.key is not None or pair.no_key_reason is not None
+            node: state.status(self._last_handshake(state))
+            for node, state in self._states.items()
+            if state.key is not None or state.no_key_reason is not None
         }
         return [m.PresharedKeys(self._context.mesh, tunnels, self._no_key_reason)]

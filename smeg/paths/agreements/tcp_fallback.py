@@ -67,7 +67,6 @@ class TcpFallback:
         self._router = router
         self._random = random
         self._tunnels: dict[NodeKey, _Tunnel] = {}
-        """The tunnels over TCP that either end has requested."""
         self._next_request_at = 0.0
         self._delays: dict[NodeKey, float] = {}
         self._backoffs = MemberBackoffs(PAUSE, LONGEST_PAUSE)
@@ -108,6 +107,14 @@ class TcpFallback:
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
+        self._check_initiated(schedule)
+        for key in self._tunnels.keys() - self._context.tcp.accepted.keys():
+            if self._tunnels[key].state is State.TCP_RESPONDER and schedule.is_due(self._tunnels[key].fails_at):
+                # The initiator has never used this tunnel, or has closed it.
+                self._transition(key, Event.ENDED)
+        return self._send_requests(schedule)
+
+    def _check_initiated(self, schedule: Schedule) -> None:
         context, now = self._context, schedule.now
         needed = self._needed_members()
         for key in self._initiated:
@@ -124,10 +131,6 @@ class TcpFallback:
             elif schedule.is_due(tunnel.fails_at):
                 self._transition(key, Event.NO_ANSWER)
                 self._backoffs.extend(key, now)
-        for key in self._tunnels.keys() - context.tcp.accepted.keys():
-            if self._tunnels[key].state is State.TCP_RESPONDER and schedule.is_due(self._tunnels[key].fails_at):
-                self._transition(key, Event.ENDED)
-        return self._send_requests(schedule)
 
     def _send_requests(self, schedule: Schedule) -> list[Message]:
         context, now = self._context, schedule.now
@@ -164,7 +167,8 @@ class TcpFallback:
         if sender != key or (key in self._asked and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.
             return []
-        self._reset_for_request(key, Event.TCP_GRANTED, message).fails_at = now + HANDSHAKE_TIMEOUT
+        tunnel = self._reset_for_request(key, Event.TCP_GRANTED, message)
+        tunnel.fails_at = now + HANDSHAKE_TIMEOUT
         # Pause this end's own request for the same fault, which would replace the tunnel that it has just agreed to.
         self._backoffs.reset(key)
         self._backoffs.extend(key, now)

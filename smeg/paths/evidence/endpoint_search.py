@@ -7,7 +7,7 @@ one endpoint, so its handshake is repeated for as long as the tunnel is used.
 
 Once the first attempt has failed, the tunnel counts as *silent*, and another path is negotiated. But a few lost packets
 must not move a tunnel. So while a reply is overdue, the other end is pinged through the tunnel, and any reply prevents
-the suspicion. All timeouts here are for a fast link: on a slow link, the `TimeoutMargin` is added.
+the suspicion. All timeouts here are for a fast link: on a slow link, an RTT allowance (margin) is added.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ class Search(Struct):
             self.next_attempt_at = now + self.pauses.failed(now)
 
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
-        """Record an attempt, and return its endpoint. None at the end of a round."""
+        """Record an attempt, and return its endpoint. None once all candidates were tried, which starts a pause."""
         untried = next((endpoint for endpoint in candidates if endpoint not in self.tried), None)
         self.is_passive = untried is None and not self.tried
         if untried is not None and self.unconfirmed and self.extra_handshakes:
@@ -137,8 +137,8 @@ class EndpointSearches:
     """The searches of one interface. Peers are identified by their WireGuard keys. Times are monotonic seconds."""
 
     def __init__(self, own: bytes, margin: TimeoutMargin[bytes]) -> None:
-        """`own`: this node's WireGuard key."""
         self._own = own
+        """This node's WireGuard key."""
         self._margin = margin
         self._relayed: Container[bytes] = ()
         self.pending: dict[bytes, Search] = {}
@@ -235,10 +235,11 @@ class EndpointSearches:
         for key, tunnel in stats.items():
             last = self._stats.get(key)
             idle_bytes = KEEPALIVE_BYTES * (ROUTINE_KEEPALIVES + (keepalives.get(key, 0) if keepalives else 0))
-            has_sent = last is not None and (tunnel.sent > last.sent + idle_bytes or key in used)
-            if has_sent and last and key in self._relayed and key not in used and not has_session(tunnel):
+            has_sent = False
+            if last is not None and (tunnel.sent > last.sent + idle_bytes or key in used):
                 # The responder of a handshake leaves the retries to the initiator. Its own would cancel them.
-                has_sent = tunnel.received == last.received
+                is_relayed_handshake = key in self._relayed and key not in used and not has_session(tunnel)
+                has_sent = not is_relayed_handshake or tunnel.received == last.received
             if has_sent and not is_quiet:
                 self._busy_poll_at = now + BUSY_POLL
             if last is None or tunnel.has_answered(last.received):
@@ -326,7 +327,7 @@ class EndpointSearches:
         return self._margin.through_peers(key) if key in self._relayed else self._margin.of(key)
 
     def _relay_lag_of(self, key: bytes) -> float:
-        """The lag of the relays. They would only queue repeated pings."""
+        """The seconds by which overloaded relays are behind with their work. They would only queue repeated pings."""
         return self._margin_of(key) - self._margin.of(key)
 
     def _retry_at(self, key: bytes, search: Search) -> float:

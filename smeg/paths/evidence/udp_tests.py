@@ -115,19 +115,17 @@ class UdpTests:
         return inf if self._awaited_since is None else self._awaited_since + ANSWER_TIMEOUT + self._margin.least
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
-        """These members are reached over TCP now."""
         before, self._tcp_members = self._tcp_members, frozenset(members)
         for key in self._retries.keys() - (before & self._tcp_members):
             answered_at = self._retries[key].answered_at
             if answered_at is None or now - answered_at >= STABLE_AFTER:
                 del self._retries[key]
         for key in self._tcp_members - before:
-            failed = self._retries.get(key)
-            if failed is None:
+            if (earlier := self._retries.get(key)) is None:
                 self._retries[key] = _UdpRetry(now + FIRST_RETRY)
             else:
-                interval = failed.failures.failed(now)
-                self._retries[key] = _UdpRetry(now + interval, interval, failures=failed.failures)
+                interval = earlier.failures.failed(now)
+                self._retries[key] = _UdpRetry(now + interval, interval, failures=earlier.failures)
 
     def forget_failures(self, members: Container[NodeKey], now: float) -> None:
         """Earlier returns to UDP no longer count for these members. Those that are reached over TCP are tested soon."""
@@ -150,13 +148,14 @@ class UdpTests:
             self._test_all_endpoints_at = inf
             peers = self._testable_peers(view, frozenset(), stats)
             tested += [key for key in peers if len(view.members[key].direct_endpoints) > 1][:MEMBERS_TESTED]
-        elif self._note_new_silent(silent):
-            # If there is no peer to test, this counts as no answer.
-            self._awaited_since = now
+        elif self._try_begin_test(silent, now):
             tested += self._testable_peers(view, silent, stats)[:MEMBERS_TESTED]
             # A laptop that comes home reaches its server only at the server's other endpoint.
             members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
             tested += [each.key for each in members_of_silent if len(each.direct_endpoints) > 1][:MEMBERS_TESTED]
+        return self._build_packets(tested, view)
+
+    def _build_packets(self, tested: list[NodeKey], view: View) -> dict[NodeKey, bytes]:
         members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
         self._test_entropy = {key: entropy for key, entropy in self._test_entropy.items() if key in view.members}
         self._test_entropy |= {key: self._entropy(ENTROPY_BYTES) for key in members}
@@ -183,14 +182,14 @@ class UdpTests:
         """A test packet was sent, so keepalives have to follow."""
         self._keepalives_at[member] = [now + delay for delay in KEEPALIVE_DELAYS]
 
-    def _note_new_silent(self, silent: AbstractSet[bytes]) -> bool:
-        """Track the silent tunnels. Returns whether a new one calls for a test, and none is in flight."""
+    def _try_begin_test(self, silent: AbstractSet[bytes], now: float) -> bool:
+        """Begin a test if another tunnel has fallen silent and no test is running. It fails if there is no peer."""
         if not silent and not self._tcp_members and (self.udp_blocked or self._silent):
             self._mark_udp_working()
         self._silent &= silent
         if silent <= self._silent or self._awaited_since is not None:
             return False
-        self._silent = silent
+        self._silent, self._awaited_since = silent, now
         return True
 
     def _testable_peers(

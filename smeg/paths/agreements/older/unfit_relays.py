@@ -7,8 +7,6 @@ does not help, this peer looks for another third peer.
 
 from __future__ import annotations
 
-from math import inf
-
 from msgspec import Struct
 
 from smeg.core import Message
@@ -21,14 +19,15 @@ from smeg.schedule import Schedule
 
 PAUSE = 5.0
 """Seconds that a client has to choose another relay and publish it. This time doubles with each request."""
-LONGEST_PAUSE = 3600.0
 AVOID_FOR = 3600.0
 """Seconds for which a client does not return to such a relay."""
+LONGEST_PAUSE = AVOID_FOR
+"""After this pause the client has forgotten the last request, and so the backoff starts again at `PAUSE`."""
 
 
 class _LastRequest(Struct):
-    at: float = -inf
-    pause: float = 0.0
+    at: float
+    pause: float
 
 
 class UnfitRelays:
@@ -37,6 +36,7 @@ class UnfitRelays:
         self._router = router
         self._detours = detours
         self._last_requests: dict[NodeKey, _LastRequest] = {}
+        """If this node is a peer: its last request to each client."""
         self._avoided: dict[NodeKey, float] = {}
         """If this node is a client: the relays that are unsuitable for a peer, and until when this node avoids them."""
 
@@ -50,12 +50,13 @@ class UnfitRelays:
         if not their_relays.carries_packets_of(third_peer) or their_relays.carries_packets_of(context.own):
             return []
         self._last_requests = {key: last for key, last in self._last_requests.items() if now < last.at + AVOID_FOR}
-        last = self._last_requests.setdefault(client, _LastRequest())
-        if now < last.at + last.pause:
-            return []
-        if last.at > -inf:
+        pause = PAUSE
+        if (last := self._last_requests.get(client)) is not None:
+            if now < last.at + last.pause:
+                return []
             self._detours.abandon_relay(their_relays.relay, now)
-        last.at, last.pause = now, min(LONGEST_PAUSE, 2 * last.pause or PAUSE)
+            pause = min(LONGEST_PAUSE, 2 * last.pause)
+        self._last_requests[client] = _LastRequest(now, pause)
         return self._router.via_relays(self._router.new_message(Kind.AVOID, client))
 
     def handle_request(self, message: PathMessage, now: float) -> None:
