@@ -175,7 +175,8 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     # Meshes that the source is not in know it only by its address.
     if len(reports) > 1 and (address := next(filter(None, (each.address_of(source) for each in reports)), "")):
         answered = {each["mesh"] for each in found}
-        found += (each | {"from": source} for each in evaluate(address)[0] if each["mesh"] not in answered)
+        by_address, _ = evaluate(address)
+        found += (each | {"from": source} for each in by_address if each["mesh"] not in answered)
     if not found:
         no_mesh = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
         raise errors[-1] if errors else no_mesh
@@ -192,9 +193,8 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
 
 def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
-    if "interface" in command.requires and any(view.awaits_snapshots for view in cache.matching(mesh)):
-        return True
-    return lacks_members(cache, command, mesh)
+    lacks_interface = "interface" in command.requires and any(view.awaits_snapshots for view in cache.matching(mesh))
+    return lacks_interface or lacks_members(cache, command, mesh)
 
 
 def lacks_members(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:

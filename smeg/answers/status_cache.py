@@ -227,8 +227,8 @@ class StatusCache:
 
     def _effective_policy(self) -> RoutePolicy:
         """The route policy, without the networks that this node does not reach at the moment."""
-        reached = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
-        advertised = self.policy.behind - self._unrouted if reached else frozenset()
+        has_uplink = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
+        advertised = self.policy.behind - self._unrouted if has_uplink else frozenset()
         shares = routable_shares(self.policy.shares, self._unrouted)
         return replace(self.policy, probed=False, awaits_host=False, behind=advertised, shares=shares)
 
@@ -252,7 +252,7 @@ class StatusCache:
 
     def _find_other_nodes(self, names: Collection[str]) -> frozenset[NodeKey]:
         """The other members with these names or ids, in any mesh. Raises `LocalError`."""
-        found = {find_memberships(self.meshes, text)[0][1] for text in names}
+        found = {key for text in names for _, key in find_memberships(self.meshes, text)}
         if self.node in found:
             raise LocalError("bad-argument", "this is the node itself", "name other nodes")
         return frozenset(found)

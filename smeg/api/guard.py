@@ -146,16 +146,14 @@ class Guard:
         self._accepted_bucket = lru_cache(MAX_SENDERS)(lambda sender: TokenBucket(RATE, BURST))
         self._rejected_bucket = lru_cache(MAX_SENDERS)(lambda address: TokenBucket(REJECTED_RATE, REJECTED_BURST))
         self._in_flight: Counter[tuple[str | None, bool]] = Counter()
+        """The number of open requests, by sender: its address, and whether it is authenticated."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             return
-        method = str(scope["method"])
-        path = str(scope["path"])
-        headers = Headers(scope=scope)
+        method, path, headers = str(scope["method"]), str(scope["path"]), Headers(scope=scope)
         send = _with_security_headers(send, path)
-        content_length = _content_length(headers)
-        rejection = await self._authenticate(scope, headers) or check_body(method, headers, content_length)
+        rejection = await self._authenticate(scope, headers) or check_body(method, headers, _content_length(headers))
         address = scope["client"][0] if scope.get("client") else None
         scope[AUTHENTICATED] = SIGN_IN in scope or _has_token(self._policy.token, headers)
         sender = address, scope[AUTHENTICATED]
@@ -168,7 +166,7 @@ class Guard:
             try:
                 rejection = await self._serve(scope, receive, send)
             finally:
-                self._in_flight -= Counter([sender])
+                self._in_flight -= Counter([sender])  # Unlike `-= 1`, this drops a count of zero.
         if rejection is not None:
             response = error_response(rejection.status, rejection.problem)
             response.headers.update(rejection.headers)

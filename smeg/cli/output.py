@@ -189,9 +189,12 @@ def show_truncated_table(
             del widths[column]
         elif excess > 0:
             widths[column] = min(widths[column], max(min_width, widths[column] - excess))
-    kept = [(index, widths[column]) for index, column in enumerate(columns) if column in widths]
-    head, *body = ([_truncate(row[at], width, keeps_end=at == 0) for at, width in kept] for row in (columns, *cells))
-    _print_aligned(head, body)
+
+    def fit(row: Sequence[str]) -> list[str]:
+        kept = ((column, cell) for column, cell in zip(columns, row, strict=True) if column in widths)
+        return [_truncate(cell, widths[column], keeps_end=column == columns[0]) for column, cell in kept]
+
+    _print_aligned(fit(columns), [fit(row) for row in cells])
 
 
 def _truncate(text: str, width: int, keeps_end: bool) -> str:
@@ -271,9 +274,10 @@ def _no_wrap_columns(columns: Sequence[str], cells: list[list[str]], width: int)
     """For each column, whether wrapping is forbidden: always for addresses, and for single-word columns if wrapping the
     other columns at spaces makes the table fit."""
     texts = [[column, *(row[index] for row in cells)] for index, column in enumerate(columns)]
-    min_width = sum(max(len(word) for text in each for word in text.split() or [""]) + _GAP for each in texts) - _GAP
+    longest_words = [max(map(len, " ".join(each).split()), default=0) for each in texts]
+    fits_if_wrapped = _total_width(longest_words) <= width
     return [
-        column == NO_WRAP_COLUMN or (min_width <= width and not any(" " in text for text in each))
+        column == NO_WRAP_COLUMN or (fits_if_wrapped and not any(" " in text for text in each))
         for column, each in zip(columns, texts, strict=True)
     ]
 
@@ -313,7 +317,7 @@ def duration_text(value: object) -> str:
 def rough_duration(seconds: float) -> str:
     """A duration in its largest unit, such as `2 h`."""
     units = (("d", 86400), ("h", 3600), ("min", 60))
-    unit, length = next((each for each in units if seconds >= each[1]), ("s", 1))
+    unit, length = next(((unit, length) for unit, length in units if seconds >= length), ("s", 1))
     return f"{max(0, int(seconds // length))} {unit}"
 
 

@@ -240,8 +240,5 @@ def only_mesh(daemon: DaemonClient) -> str:
 
 def eviction_message(daemon: DaemonClient) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
-    problems = daemon.ask(STATUS({})).get("problems", [])
-    return next(
-        (str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED_BY_RESTORE.code)),
-        None,
-    )
+    problems, codes = daemon.ask(STATUS({})).get("problems", []), ("evicted", REPLACED_BY_RESTORE.code)
+    return next((str(each.get("message")) for each in problems if each.get("code") in codes), None)

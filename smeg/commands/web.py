@@ -1,6 +1,6 @@
 """Defines the responses of the REST operations behind `smeg-cli web`, which smeg-api handles without the daemon.
 
-A one-time link signs in one browser to the web UI. The resulting session is called a sign-in.
+A one-time link signs in one browser to the web UI. The released JSON and schema names call that session a sign-in.
 """
 
 from typing import TypedDict

@@ -56,11 +56,9 @@ class RulesReport:
 
     def show(self) -> RulesInForce:
         """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
-        signed, current = rules_of(self._current), self._current
-        entities = self._entities
+        signed, current, entities = rules_of(self._current), self._current, self._entities
         winner, lost = self._merged_state.winner, [self._lost_rules(each) for each in self._merged_state.lost]
         change = winner.change if winner is not None and winner.change.at else current
-        rows = self._enforcement_rows(signed)
         return {
             "mesh": self._view.reference,
             "version": current.version if current is not None else 0,
@@ -69,7 +67,7 @@ class RulesReport:
             "signed": change.at if change is not None else None,
             "by": self._signer(change.by) if change is not None else "",
             "trial_until": signed.until or None,  # When unconfirmed rules roll back.
-            "members": rows,
+            "members": self._enforcement_rows(signed),
             "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
             "unproven": list(self._spoofing_warnings(signed.access(entities))) if signed.text is not None else [],
             "gone": stale_names(signed, entities),  # Names that are bound to former members.
@@ -107,9 +105,8 @@ class RulesReport:
         """Whether each member enforces the rules. Versions before `FIXED_IN` have a bug, and may allow too much."""
         table = self._view.table
         older = {key for key, member in table.items() if runs_version_before(member.record, FIXED_IN)}
-        over_allowed_by = (
-            wrongly_allowed(signed.access(self._entities), older) if older and signed.text is not None else {}
-        )
+        is_affected = bool(older) and signed.text is not None
+        over_allowed_by = wrongly_allowed(signed.access(self._entities), older) if is_affected else {}
         return [self._enforcement_row(key, over_allowed_by.get(key, ())) for key in table]
 
     def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity]) -> EnforcingMember:
@@ -144,13 +141,13 @@ class RulesReport:
         checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
         signed = checked.signed
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
-        changes = [] if checked.mistakes else differences(enforced, signed, self._entities)
         allows = signed.rules is not None and bool(signed.rules.allow)
-        version_conflict = (
-            None if checked.mistakes else base_version_conflict(self._merged_state, read(text).rules.version)
-        )
-        own = None if checked.mistakes else self._view.own
-        locks_out = bool(connection and own and would_block(connection, own, enforced, signed, self._entities))
+        changes, version_conflict, locks_out = [], None, False
+        if not checked.mistakes:
+            changes = differences(enforced, signed, self._entities)
+            version_conflict = base_version_conflict(self._merged_state, read(text).rules.version)
+            if connection and self._view.own:
+                locks_out = would_block(connection, self._view.own, enforced, signed, self._entities)
         return {
             "outdated": version_conflict,  # Why the edited version conflicts with the current rules.
             "mistakes": _mistake_rows(checked.mistakes),

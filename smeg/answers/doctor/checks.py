@@ -74,13 +74,13 @@ def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         return
     has_kernel = facts.kernel_module is not None
     is_tun_denied = facts.root and bool(facts.tun_error)
-    has_userspace = facts.program is not None and facts.tun_error is not None and not is_tun_denied
+    has_tun = facts.tun_error is not None  # An empty error means that /dev/net/tun can be opened.
+    has_userspace = facts.program is not None and has_tun and not is_tun_denied
     if config.backend in ("auto", "kernel") and has_kernel:
         detail = "has WireGuard" if facts.kernel_module == "loaded" else "can load WireGuard when needed"
         yield Finding("wireguard", State.GOOD, f"kernel {facts.kernel_release} {detail}")
     elif config.backend in ("auto", "userspace") and has_userspace:
-        is_fallback = config.backend == "auto"
-        detail = "the kernel has no WireGuard, so " if is_fallback else ""
+        detail = "the kernel has no WireGuard, so " if config.backend == "auto" else ""
         yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program} (userspace)")
         yield from _slow_wireguard_go(facts)
         if facts.tun_error and facts.daemon is None and not facts.access_denied:
@@ -93,7 +93,7 @@ def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
     else:
         missing = [] if has_kernel else [f"kernel {facts.kernel_release} has no WireGuard"]
         missing += [] if facts.program else [f"{config.wireguard_program} is not installed"]
-        missing += [] if facts.tun_error is not None else ["there is no /dev/net/tun"]
+        missing += [] if has_tun else ["there is no /dev/net/tun"]
         missing += [f"root cannot open /dev/net/tun: {facts.tun_error}"] if is_tun_denied else []
         hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
         if facts.program and not has_userspace and config.backend != "kernel":
@@ -125,13 +125,12 @@ def _check_ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
 
 def _check_forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
     advertises = bool(config.advertise) or config.advertise_defaults
+    is_per_interface_enough = facts.can_forward_per_interface and not advertises
     if config.is_client:
         yield Finding("forwarding", State.GOOD, "not tested: a client does not forward packets")
     elif facts.forwarding:
         yield Finding("forwarding", State.GOOD, "the sysctl for IPv6 forwarding is on")
-    elif config.forwarding == "host" or (
-        config.forwarding == "mesh" and facts.can_forward_per_interface and not advertises
-    ):
+    elif config.forwarding == "host" or (config.forwarding == "mesh" and is_per_interface_enough):
         yield Finding("forwarding", State.GOOD, "it is off, and the configuration lets smeg-node turn it on")
     elif advertises or config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values()):
         message = f"this host does not forward IPv6 packets, but {'advertises routes' if advertises else 'is a bridge'}"
@@ -202,18 +201,17 @@ def _check_mtu(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("mtu", State.UNKNOWN, "there is no default route to compare the MTU with")
         return
     name, mtu = facts.link
-    if config.mtu + WIREGUARD_OVERHEAD > mtu:
-        message = (
-            f"the tunnel MTU {config.mtu} needs a link MTU of {config.mtu + WIREGUARD_OVERHEAD}, but {name} has {mtu}"
-        )
-        if mtu - WIREGUARD_OVERHEAD >= MIN_MTU:
-            yield Finding("mtu", State.WARNING, message, f"set `mtu: {mtu - WIREGUARD_OVERHEAD}`")
+    needed_link_mtu, max_tunnel_mtu = config.mtu + WIREGUARD_OVERHEAD, mtu - WIREGUARD_OVERHEAD
+    if needed_link_mtu > mtu:
+        message = f"the tunnel MTU {config.mtu} needs a link MTU of {needed_link_mtu}, but {name} has {mtu}"
+        if max_tunnel_mtu >= MIN_MTU:
+            yield Finding("mtu", State.WARNING, message, f"set `mtu: {max_tunnel_mtu}`")
         else:
             hint = f"raise the MTU of {name}: IPv6 needs a tunnel MTU of {MIN_MTU}"
             yield Finding("mtu", State.WRONG, message, hint)
     else:
         message = f"the tunnel MTU {config.mtu} fits the MTU of {name}"
-        larger = min(mtu - WIREGUARD_OVERHEAD, MAX_MTU)
+        larger = min(max_tunnel_mtu, MAX_MTU)
         if larger >= 2 * config.mtu:
             message += f"; `mtu: {larger}` raises throughput if the path MTU allows it"
         yield Finding("mtu", State.GOOD, message)
@@ -247,7 +245,7 @@ def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:
         message += facts.resolver_error
         hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
         yield Finding("dns", State.WARNING, message, hint)
-    elif facts.resolver_error is not None:
+    elif facts.resolver_error is not None:  # None means that the daemon serves no DNS.
         yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {address} for mesh names")
 
 

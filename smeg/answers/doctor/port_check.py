@@ -2,6 +2,8 @@
 
 If no member could run the test, the finding names the active firewalls instead. A host behind NAT that connects to
 other peers needs no open port, unless its configuration asks it to accept connections.
+
+In a member's result, `tcp`, `udp` and `ping` say whether that probe arrived, and are missing if it was skipped.
 """
 
 from __future__ import annotations
@@ -107,7 +109,7 @@ def _probe_results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
     """The result for each probed port, and for pings through the mesh."""
     needs_ports = not config.is_client and not _needs_no_port(test, facts, config)
     ports = [("tcp", _gossip_port(facts, config)), ("udp", test.port)] if needs_ports else []
-    probes = [(port, port[0], f"{port[0].upper()} port {port[1]}") for port in ports]
+    probes = [((protocol, number), protocol, f"{protocol.upper()} port {number}") for protocol, number in ports]
     for port, field, label in (*probes, (None, "ping", f"{test.interface} (pings)")):
         reached = [result["member"] for result in test.results if result.get(field) is True]
         missed = [result["member"] for result in test.results if result.get(field) is False]
@@ -143,8 +145,9 @@ def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, co
     hint = _how_to_open(facts, config, port, interface)
     if is_doubtful:
         message += f", but the network of {with_and(missed)} may block UDP"
-        state, hint = State.WARNING if firewalls_clause else State.UNKNOWN, f"if that network allows UDP: {hint}"
-    elif port is None and not firewalls_clause and facts.daemon is not None and facts.daemon.problems:
+        hint = f"if that network allows UDP: {hint}"
+        state = State.WARNING if facts.firewalls else State.UNKNOWN
+    elif port is None and not facts.firewalls and facts.daemon is not None and facts.daemon.problems:
         state = State.UNKNOWN  # Pings need a tunnel, and the daemon's problem may be why there is none.
     elif port is None or reached:
         state = State.WARNING
@@ -164,9 +167,9 @@ def _invitation_port_findings(facts: Facts, config: Config) -> Iterator[Finding]
     """A closed port for invitation codes ("short codes") is not a fault, because tokens and `add` work without it."""
     if config.is_client or _only_dials_out(facts, config):
         return
-    unreached = _unreached_ports(facts, config)
+    unreached = [(protocol, number) for protocol, number in _unreached_ports(facts, config) if protocol == "tcp"]
     for firewall in _blocking_firewalls(facts):
-        ports = [port for port in unreached if port[0] == "tcp" and firewall.ports.get(port)]
+        ports = [port for port in unreached if firewall.ports.get(port)]
         if commands := [command for port in ports for command in firewall.ports[port]]:
             message = f"{firewall.name} shows no rule for {in_words(ports)}, which only short codes need"
             advice = _with_commands(f"{message}; allow it with", commands, [firewall.name])

@@ -28,7 +28,8 @@ from smeg.model.membership.annex_table import Annexes
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32
-"""Further events of one kind from one change are only counted, so that joining a large mesh cannot flush the buffer."""
+"""The most events of one kind that one change causes about joins, paths, routes or devices. The rest are only counted,
+so that joining a large mesh cannot flush the buffer. Departures and liveness changes are all reported."""
 
 _KIND_BY_REASON: Mapping[str, str] = {
     "leave": "left",
@@ -41,7 +42,8 @@ _KIND_BY_REASON: Mapping[str, str] = {
     "usurping": "usurping",
 }
 """The event kind, by the reason why a node is no longer a member: `hidden` is an offline ephemeral member, `orphaned`
-an invalid certificate chain, and `usurping` the use of another member's keys."""
+an invalid certificate chain, `usurping` the use of another member's keys, `quarantined` an overused token, and
+`forgotten` an admin's removal of a dead node."""
 
 
 class Event(Struct, frozen=True):
@@ -77,18 +79,18 @@ class Journal:
             self._isolation.pop(message.mesh, None)
         elif isinstance(message, m.ProblemsChanged) and (view is not None or not message.mesh):
             mesh = view.name if view is not None else ""
-            for kind, problems in zip(("problem", "solved"), self.problems.update(message), strict=True):
-                events += [Event(kind, mesh, text=problem.message, code=problem.code) for problem in problems]
+            raised, solved = self.problems.update(message)
+            events += [_problem_event("problem", mesh, problem) for problem in raised]
+            events += [_problem_event("solved", mesh, problem) for problem in solved]
         self._add(events, wall)
         return events
 
-    def record_path_changes(self, view: MeshView, own: NodeKey, wall: int, now: float = 0.0) -> list[Event]:
+    def record_path_changes(self, view: MeshView, own: NodeKey, wall: int, now: float) -> list[Event]:
         """Record and return an event for each member whose path has changed since the last call. `own` is this node."""
         paths = PathReport(view, own, now, wall)
         changed = sorted(paths.update_history())
         events = [_member_event("path", view.table[key], view, paths.describe(key)) for key in changed[:MAX_PER_CHANGE]]
-        if len(changed) > MAX_PER_CHANGE:
-            events.append(Event("path", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more paths have changed"))
+        events += _overflow_event("path", view, len(changed), "more paths have changed")
         self._add(events, wall)
         return events
 
@@ -96,13 +98,12 @@ class Journal:
         """Record and return an event if this node is isolated for a new reason, or is no longer isolated."""
         events = []
         if not view.is_isolated and view.id in self._isolation:
-            solved = self._isolation.pop(view.id)
-            events.append(Event("solved", view.name, text=solved.message, code=solved.code))
+            events.append(_problem_event("solved", view.name, self._isolation.pop(view.id)))
         if view.is_isolated and view.dialled:
             for problem in isolation_problems(view, own):
                 if problem != self._isolation.get(view.id):
                     self._isolation[view.id] = problem
-                    events.append(Event("problem", view.name, text=problem.message, code=problem.code))
+                    events.append(_problem_event("problem", view.name, problem))
         self._add(events, wall)
         return events
 
@@ -122,7 +123,7 @@ class Journal:
             start = 1
         rows = [
             EventRow(
-                number=number,
+                number=sequence,
                 time=wall,
                 kind=event.kind,
                 mesh=event.mesh,
@@ -131,8 +132,8 @@ class Journal:
                 text=event.text,
                 code=event.code,
             )
-            for number, (wall, event) in enumerate(self._events, first)
-            if number >= start and (not mesh or event.mesh in ("", mesh))
+            for sequence, (wall, event) in enumerate(self._events, first)
+            if sequence >= start and (not mesh or event.mesh in ("", mesh))
         ]
         missed = max(0, first - start) if number is not None else 0
         return {"run": self._run, "next": self._next_number, "missed": missed, "events": rows}
@@ -160,6 +161,16 @@ class Journal:
                 yield from _device_events(message.facts.annexes, view)
 
 
+def _overflow_event(kind: str, view: MeshView, total: int, text: str) -> Iterator[Event]:
+    """One event that counts the changes beyond `MAX_PER_CHANGE`, if there are any."""
+    if total > MAX_PER_CHANGE:
+        yield Event(kind, view.name, text=f"{total - MAX_PER_CHANGE} {text}")
+
+
+def _problem_event(kind: str, mesh: str, problem: Problem) -> Event:
+    return Event(kind, mesh, text=problem.message, code=problem.code)
+
+
 def _device_events(annexes: Annexes, view: MeshView) -> Iterator[Event]:
     counts = Counter[str]()
     for kind, name, text in device_changes(view, annexes):
@@ -167,8 +178,7 @@ def _device_events(annexes: Annexes, view: MeshView) -> Iterator[Event]:
         if counts[kind] <= MAX_PER_CHANGE:
             yield Event(kind, view.name, name=name, text=text)
     for kind, count in counts.items():
-        if count > MAX_PER_CHANGE:
-            yield Event(kind, view.name, text=f"{count - MAX_PER_CHANGE} more devices")
+        yield from _overflow_event(kind, view, count, "more devices")
 
 
 def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView) -> Iterator[Event]:
@@ -182,8 +192,7 @@ def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView)
         for rank in diff.added_ranks[:MAX_PER_CHANGE]:
             member = new.members[new.members.ranks.keys[rank]]
             yield _member_event("joined", member, view, f"as {member.role.value}, {member.address}")
-        if len(diff.added_ranks) > MAX_PER_CHANGE:
-            yield Event("joined", view.name, text=f"{len(diff.added_ranks) - MAX_PER_CHANGE} more members")
+        yield from _overflow_event("joined", view, len(diff.added_ranks), "more members")
 
 
 def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshView) -> Iterator[Event]:
@@ -194,9 +203,7 @@ def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshV
         ("back", (old.pruned | old.down) - new.pruned - new.down),
     )
     for kind, keys in changes:
-        for key in sorted(keys):
-            if key in table:
-                yield _member_event(kind, table[key], view)
+        yield from (_member_event(kind, table[key], view) for key in sorted(keys) if key in table)
     if new.leader != old.leader:
         yield _leader_event(new.leader, view)
 
@@ -223,8 +230,7 @@ def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView
             yield Event("route", view.name, node_id(via[0]), view.display_name(via[0]), f"{prefix} through {names}")
         else:
             yield Event("route", view.name, text=f"{prefix} can no longer be reached")
-    if len(changed) > MAX_PER_CHANGE:
-        yield Event("route", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more routes have changed")
+    yield from _overflow_event("route", view, len(changed), "more routes have changed")
 
 
 def _next_hops_by_prefix(routes: Iterable[Route]) -> dict[IPv6Network, tuple[NodeKey, ...]]:

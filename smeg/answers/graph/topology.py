@@ -119,21 +119,17 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
     marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark) is True)
     label = str(row.get("name") or row.get("node", ""))
     graph.add(Node(key, kind, label, str(row.get("state", "")), marks))
-    via = row.get("via")
-    relays = [str(item.get("node", "")) for item in via if isinstance(item, dict)] if isinstance(via, list) else []
+    relays = _dicts(row.get("via"))
     if kind is NodeKind.CLIENT and relays:
-        relay = f"node {relays[0]}"
+        relay = f"node {relays[0].get('node', '')}"
         if relay not in graph.nodes:
-            graph.add(Node(relay, NodeKind.PEER, str(via[0].get("name", "")) if via else ""))
+            graph.add(Node(relay, NodeKind.PEER, str(relays[0].get("name", ""))))
         graph.add_edge(key, relay, EdgeKind.RELAYED)
     else:
         graph.add_edge(mesh, key, EdgeKind.MEMBER)
-    services = row.get("services")
-    for service in services if isinstance(services, list) else ():
-        if isinstance(service, dict):
-            title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
-            service_key = graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title))
-            graph.add_edge(key, service_key, EdgeKind.ADVERTISES)
+    for service in _dicts(row.get("services")):
+        title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
+        graph.add_edge(key, graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title)), EdgeKind.ADVERTISES)
     return key
 
 
@@ -154,7 +150,7 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
         if is_bridge:
             current_mesh = mesh_keys.get(meshes[index + 1]) or _add_remote_mesh(graph, meshes[index + 1])
             if (current_mesh, key, EdgeKind.MEMBER) not in graph.edges:
-                graph.add_edge(key, current_mesh, EdgeKind.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")
+                graph.add_edge(key, current_mesh, EdgeKind.BRIDGE, prefix if index + 1 == len(bridges) else "")
         else:
             if prefix == _DEFAULT_ROUTE:
                 graph.mark(key, "exit")
@@ -164,6 +160,10 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
 
 def _add_remote_mesh(graph: Graph, name: str) -> str:
     return graph.add(Node(f"distant {name}", NodeKind.REMOTE_MESH, name))
+
+
+def _dicts(value: Any) -> list[dict[str, Any]]:
+    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
 
 
 def _strings(value: Any) -> list[str]:

@@ -1,7 +1,9 @@
 """Computes what a device's wg-quick config file should contain now, and why an issued file has become stale.
 
-A shared IPv4 subnet may have a mapped subnet (1:1 NAT; `range` in the JSON). A file always routes the mapped subnets.
-With the option `RANGES` it leaves out the real addresses, which could clash with the device's own LAN.
+A shared IPv4 subnet may have a mapped subnet (1:1 NAT). A file always routes the mapped subnets. With the option
+`RANGES` it leaves out the real addresses, which could clash with the device's own LAN.
+
+Serialised fields and messages call a mapped subnet `range`, and a device's backup peer `spare`.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ _EXPORTED_FILE_REASON = "its file is from `export --static`, and may lack DNS an
 
 class DeviceFiles:
     def __init__(self, view: MeshView, own: NodeKey, zone: str) -> None:
-        """`zone` is this node's DNS suffix. The suffixes of other peers are not known."""
+        """`own` is this node, and `zone` its DNS suffix. The suffixes of other peers are not known."""
         self._view = view
         self._own = own
         self._domain = f"{view.name}.{zone}"
@@ -60,8 +62,8 @@ class DeviceFiles:
         if details is None:
             return [_EXPORTED_FILE_REASON]
         ipv4_problem = "" if has_ipv4 else why_without_ipv4(self._view.facts.network, device)
-        others = () if details.file is None else self._changes_since_issue(peer, details, details.file)
-        return [ipv4_problem, *others] if ipv4_problem else list(others)
+        changes = () if details.file is None else self._changes_since_issue(peer, details, details.file)
+        return [ipv4_problem, *changes] if ipv4_problem else list(changes)
 
     def _changes_since_issue(self, peer: NodeKey, details: DeviceDetails, file: FileInputs) -> Iterator[str]:
         view, options = self._view, file.options or FileOptions()

@@ -7,7 +7,7 @@ In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `w
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 from typing import Literal
 
 from smeg.answers.members.device_files import DeviceFiles
@@ -44,6 +44,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
     """A mesh, and this node's part in it."""
     member, leader = view.table.get(own), view.leader
     ipv4 = view.facts.shown_ipv4(own) if member is not None else None
+    via, _standby = _relays(view, member) if member is not None else ([], None)
     devices = view.facts.devices.values()
     return {
         **view.reference,
@@ -56,7 +57,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         "ipv4": str(ipv4) if ipv4 is not None else None,
         "role": member.role.value if member is not None else "",
         "role_reason": _role_reason(view, member, own) if member is not None else "",
-        "via": _relays(view, member)[0] if member is not None else [],
+        "via": via,
         "members": len(view.table),
         "alive": view.alive_count,
         "online": view.alive_count + len(view.down),
@@ -130,8 +131,7 @@ def member_rows(
             **_other_addresses(view, member, facts.shown_ipv4(key), wall),
         }
 
-    listed = (each for each in view.member_states() if only is None or each[0].key == only)
-    return [row(member, state) for member, state in listed if state in states]
+    return [row(each, state) for each, state in view.member_states() if state in states and only in (None, each.key)]
 
 
 def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES) -> list[DeviceRow]:
@@ -139,8 +139,13 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
     if not facts.devices:
         return []
     paths, files, ipv4 = PathReport(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
-    return [
-        {
+
+    def row(address: IPv6Address, peer: NodeKey, device: Device) -> DeviceRow:
+        """`peer` serves the device now. It is the primary peer or the backup peer."""
+        primary, backup = device.primary_peer or peer, backup_peer_of(device, view.table)
+        state, presence = _device_state(view, own, peer, device.wireguard), _device_presence(view, peer, device)
+        last_connected = _last_connected(view, peer, device, wall)
+        return {
             "name": device.name,
             "display_name": device.display_name,
             "options": device.file_options.fields(),
@@ -148,27 +153,27 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "address": str(address),
             "ipv4": str(ipv4[address]) if address in ipv4 else None,
             "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, device),
-            "tags": sorted(tags_of_device(device.primary_peer or peer, device, facts.settings.merged_states)),
-            "state": (state := _device_state(view, own, peer, device.wireguard)),
+            "tags": sorted(tags_of_device(primary, device, facts.settings.merged_states)),
+            "state": state,
             "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),
             "peer": node_id(peer),
-            "first_peer": view.display_name(device.primary_peer or peer),
-            "spare": view.display_name(backup) if (backup := backup_peer_of(device, view.table)) else None,
-            "disabled": (is_disabled := device.details is not None and device.details.disabled),
-            "connected": not is_disabled and _is_connected(view, peer, device.wireguard),
-            "last_connected": (last_connected := _last_connected(view, peer, device, wall)),
-            "presence": (presence := _device_presence(view, peer, device)),
+            "first_peer": view.display_name(primary),
+            "spare": view.display_name(backup) if backup else None,
+            "disabled": presence == "disabled",
+            "connected": presence != "disabled" and _is_connected(view, peer, device.wireguard),
+            "last_connected": last_connected,
+            "presence": presence,
             "last_seen": None if presence == "online" else _device_last_seen(view, peer, device, last_connected),
             "wireguard": wireguard_text(device.wireguard),
             "expires": device.expires,
-            "added_here": (device.primary_peer or peer) == own,
+            "added_here": primary == own,
             "uses_exit": device.details is not None and device.details.exit,
-            "outdated": files.stale_reasons(device.primary_peer or peer, device, has_ipv4=address in ipv4),
+            "outdated": files.stale_reasons(primary, device, has_ipv4=address in ipv4),
             **_traffic_fields(view.peer_stats.get(device.wireguard)),
         }
-        for address, (peer, device) in facts.devices.items()
-    ]
+
+    return [row(address, peer, device) for address, (peer, device) in facts.devices.items()]
 
 
 def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:

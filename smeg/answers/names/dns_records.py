@@ -46,8 +46,6 @@ _LOOKUP_FAILURES = {
 
 
 class NamesReport:
-    """The DNS records of one mesh. `zone` is `dnsZone`. `is_applied`: all `services` use the accepted domains."""
-
     def __init__(
         self,
         view: MeshView,
@@ -58,6 +56,7 @@ class NamesReport:
         is_applied: bool,
         lacks_upstream: bool = False,
     ) -> None:
+        """`zone` is `dnsZone`. `is_applied` says that all `services` use the accepted domains."""
         self._view = view
         self._external_domains = external_domains
         self._zone = f"{view.name}.{zone}"
@@ -84,9 +83,8 @@ class NamesReport:
     def notes(self) -> Iterator[Problem]:
         view, states = self._view, {record: self._state(record) for record in self._records.by_key.values()}
         if not view.facts.settings.merged_names.is_complete:
-            yield DNS_RECORDS_UNREADABLE.problem(
-                f"an admin of {view.name} has signed DNS records that this node cannot read"
-            )
+            message = f"an admin of {view.name} has signed DNS records that this node cannot read"
+            yield DNS_RECORDS_UNREADABLE.problem(message)
         if unaccepted := outermost(record.base for record, state in states.items() if state == "not-accepted"):
             message = f"{view.name} has DNS records in {first_few(unaccepted)}, which this host has not accepted"
             yield DOMAIN_NOT_ACCEPTED.problem(message, mesh=view.name, domain=unaccepted[0])

@@ -57,21 +57,21 @@ class PathReport:
 
     def _recompute(self, old: View, old_endpoints: _Endpoints, endpoints: _Endpoints) -> dict[NodeKey, Path]:
         """Like `all`, but reuses the stored paths if only clients have changed: a client relays for nobody."""
-        mesh, stored = self._inputs, self._view.history.paths
-        if old.members is not mesh.members or (old.pruned, old.down) != (mesh.pruned, mesh.down):
+        new, stored = self._inputs, self._view.history.paths
+        if old.members is not new.members or (old.pruned, old.down) != (new.pruned, new.down):
             return self.all()
-        moved = (mesh.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
-        changed = changed_keys(old.states, mesh.states) | {member.key for member in moved if member is not None}
-        if any(map(mesh.members.rings.is_peer, changed)):
+        roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
+        changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
+        if any(map(new.members.rings.is_peer, changed)):
             return self.all()
         return {**stored, **{key: self.path(key) for key in changed if key in stored}}
 
     def chosen(self, member: NodeKey) -> ChosenPath:
-        view, mesh = self._view, self._inputs
+        view, inputs = self._view, self._inputs
         if self._own not in view.table or member not in view.table:
             return ChosenPath(PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
         planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
-        return choose_path(member, mesh, mesh.hops, planned.endpoint if planned else None, self._reached_endpoint)
+        return choose_path(member, inputs, inputs.hops, planned.endpoint if planned else None, self._reached_endpoint)
 
     def path(self, member: NodeKey) -> Path:
         if member == self._own:
@@ -120,8 +120,7 @@ class PathReport:
 
     def describe(self, member: NodeKey) -> str:
         """The path to a member and the reason for it, for the log."""
-        path = self.path(member)
-        reason = self.reason(member)
+        path, reason = self.path(member), self.reason(member)
         text: str = path.kind
         if path.kind == "relay" and path.next_hop is not None:
             text += f" {self._view.display_name(path.next_hop)}"
@@ -129,8 +128,7 @@ class PathReport:
 
     def fields(self, member: NodeKey) -> PathFields:
         """The response fields for a path: its kind, reason and age, and its RTT and loss if it is in use."""
-        path, view = self.path(member), self._view
-        reason = self.reason(member)
+        view, path, reason = self._view, self.path(member), self.reason(member)
         fields: PathFields = {"path": path.kind, "tried": []}
         if path.kind == "relay" and path.next_hop is not None:
             fields["relay"] = view.display_name(path.next_hop)

@@ -55,13 +55,14 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     if view.is_isolated or not (unresponsive | behind_relays) - view.pruned:
         return []
     paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
-    unreached = [
+    suspects = [
         key
         for key, path in paths.all().items()
         if key in behind_relays or (path.next_hop in unresponsive and not is_peer(key))
-        if paths.condition(key) == "unreachable" and is_confirmed(view, key, now, paths.failing_tunnel_end(key))
-        if not is_silent_by_gossip(view, key)
+        if paths.condition(key) == "unreachable"
     ]
+    confirmed = (key for key in suspects if is_confirmed(view, key, now, paths.failing_tunnel_end(key)))
+    unreached = [key for key in confirmed if not is_silent_by_gossip(view, key)]
     if not unreached:
         return []
     alive = "they are alive" if len(unreached) > 1 else "it is alive"
@@ -80,8 +81,8 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     found = []
     low_mtu = [key for key in reasons if reasons[key] is Reason.UDP_MTU_LOW]
     measured = [key for key in low_mtu if view.path_states[key].agreement.is_udp_mtu_low]
-    if confirmed := _names(view, measured):
-        message = f"the path MTU for UDP between this host and {confirmed} is too small; using TCP, which is slower"
+    if names := _names(view, measured):
+        message = f"the path MTU for UDP between this host and {names} is too small; using TCP, which is slower"
         found.append(PATH_MTU_TOO_SMALL.problem(message))
     if inferred := _names(view, [key for key in low_mtu if key not in measured]):
         message = (
@@ -100,9 +101,9 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
 
 
 def _unconfirmed_rules(view: MeshView) -> list[Problem]:
-    if not (seconds := view.rules_trial_until):
+    if not view.rules_trial_until:
         return []
-    until = utc_time(seconds)
+    until = utc_time(view.rules_trial_until)
     message = (
         f"the access rules of {view.name} are on trial: "
         f"unless confirmed, they roll back at {until:%Y-%m-%d %H:%M:%S} UTC"
@@ -152,10 +153,10 @@ def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
     same_name = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
     if not set(same_name) - {node}:
         return []
-    holders = name_keepers(table, same_name)
-    if holders == [node]:
+    first_owners = name_keepers(table, same_name)
+    if first_owners == [node]:
         outcome = "the name resolves to this node, which had it first"
-    elif node in holders:
+    elif node in first_owners:
         outcome = "the name may resolve to either"
     else:
         outcome = "the name resolves to that one, which had it first"

@@ -1,7 +1,8 @@
 """Builds the notes of `status` about members that are offline.
 
 Laptops sleep, and machines are switched off. That is not a fault, and `members` shows it. So an offline member gets a
-note only if other machines depend on it, and the note says what they are missing.
+note only if other machines depend on it, and the note says what they are missing. An offline ("absent") member is
+either pruned (its host does not respond) or down (only its daemon does not).
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from smeg.routing.advertisement_labels import advertised
 
 RESUME_GRACE_SECONDS = 5.0
 """After a suspend or a network change, this node needs this long to learn which members have returned."""
+_ROUTING = "routing between meshes"
 
 
 def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fault: bool) -> list[Problem]:
@@ -52,41 +54,42 @@ def _is_normally_online(view: MeshView, own: Member, member: Member) -> bool:
 
 
 def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
-    """Notes about the absent members that provide something. The last public peer is needed as a relay."""
+    """Notes about the absent members that provide a service. Public peers count only if none of them is online."""
     online = [each for each in view.table.values() if view.state_of(each.key) == "alive"]
     online_names = {each.record.name for each in online}
-    public_peers = [] if any(map(_is_public_peer, online)) else [each.key for each in absent if _is_public_peer(each)]
-    provided: dict[NodeKey, list[str]] = {}
+    lacks_public_peer = not any(map(_is_public_peer, online))
+    needed: dict[NodeKey, list[str]] = {}
     for member in absent:
-        services = [
-            *_provided_services(view, member),
-            *(["routing between meshes"] if member.key in public_peers else []),
-        ]
+        services = list(_provided_services(view, member))
+        if lacks_public_peer and _is_public_peer(member):
+            services.append(_ROUTING)
         if services and member.key in view.pruned and member.record.name in online_names:
             yield _replaced_note(view, member, services)
         elif services:
-            provided[member.key] = services
-    server = next((view.display_name(key) for key in public_peers if key in view.pruned and key in provided), "")
-    for keys, symptom in ((view.pruned, "no answer from"), (view.down, "smeg-node does not answer on")):
-        if needed := [key for key in provided if key in keys]:
-            purposes = with_and(sorted({purpose for key in needed for purpose in provided[key]}))
-            names, verb = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
-            message = f"{symptom} {names} in {view.name}, which {verb} needed for {purposes}"
-            if needed[0] in view.pruned:
-                yield MEMBERS_OFFLINE.problem(
-                    message, "internet" if server else DEFAULT_REMEDY, names=names, server=server
-                )
-            else:
-                yield MEMBERS_OFFLINE.problem(message, "daemon", names=names)
+            needed[member.key] = services
+    if pruned := {key: services for key, services in needed.items() if key in view.pruned}:
+        server = next((view.display_name(key) for key, services in pruned.items() if _ROUTING in services), "")
+        names = first_few(map(view.display_name, pruned))
+        message = f"no answer from {names} in {view.name}, {_needed_for(pruned)}"
+        yield MEMBERS_OFFLINE.problem(message, "internet" if server else DEFAULT_REMEDY, names=names, server=server)
+    if down := {key: services for key, services in needed.items() if key in view.down}:
+        names = first_few(map(view.display_name, down))
+        message = f"smeg-node does not answer on {names} in {view.name}, {_needed_for(down)}"
+        yield MEMBERS_OFFLINE.problem(message, "daemon", names=names)
 
 
-def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:
+def _needed_for(services: dict[NodeKey, list[str]]) -> str:
+    verb = "are" if len(services) > 1 else "is"
+    return f"which {verb} needed for {with_and(sorted(set().union(*services.values())))}"
+
+
+def _replaced_note(view: MeshView, old: Member, services: list[str]) -> Problem:
     """The note about an offline member whose name an online member has, as after a reinstallation."""
     name, short_id = old.record.name, node_id(old.key)[:SHORT_ID_LENGTH]
     is_only_one = sum(view.record_name(key) == name for key in view.pruned) == 1
     message = (
         f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "
-        f"the offline one provided {with_and(sorted(purposes))}"
+        f"the offline one provided {with_and(sorted(services))}"
     )
     old_name = name if is_only_one else short_id
     return MEMBERS_OFFLINE.problem(message, "replaced", name=name, mesh=view.name, old=old_name)

@@ -43,9 +43,9 @@ class Tracer:
         that were tried. Raises `LocalError` for an unknown destination."""
         if (address := _ipv4_address(text)) is not None:
             return self._with_mapping_notes(self._trace_ipv4(address), address)
-        to, name = self._resolve_destination(text)
-        trace = self._trace_ipv6(to, name)
-        if ":" not in text:
+        to = self._resolve_destination(text)
+        trace = self._trace_ipv6(to)
+        if ":" not in text:  # A name stands for both of its host's addresses.
             trace["addresses"] += map(str, self._ipv4_of_same_host(to))
         for view in self._views.values():
             key = view.table.at_current_or_former(to)
@@ -54,8 +54,8 @@ class Tracer:
                 return {**trace, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return trace
 
-    def _trace_ipv6(self, to: IPv6Address, name: str) -> Trace:
-        trace = _empty_trace(str(to), name)
+    def _trace_ipv6(self, to: IPv6Address) -> Trace:
+        trace = _empty_trace(str(to), self._name_at(to))
         view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
         try:
             trace["steps"] = self._steps_within(view, to) if view is not None else self._steps_beyond(to)
@@ -86,7 +86,7 @@ class Tracer:
         for view in self._views.values():
             for owner, address in self._ipv4_addresses(view).items():
                 if address == to:
-                    return self._trace_ipv6(owner, self._name_at(owner))
+                    return self._trace_ipv6(owner)
         routes = [  # These tuples sort the longest prefix first.
             (-network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
@@ -99,9 +99,11 @@ class Tracer:
         if not routes:
             return {**_empty_trace(str(to), ""), "reached": False, "problem": why_unrouted(self._routes, to)}
         _, mesh, network, via = min(routes)
-        view = self._views[mesh]
-        member = view.table[via].address
-        found = self._trace_ipv6(member, self._name_at(member))
+        return self._trace_ipv4_route(self._views[mesh], to, network, via)
+
+    def _trace_ipv4_route(self, view: MeshView, to: IPv4Address, network: IPv4Network, via: NodeKey) -> Trace:
+        """The steps to `via`, the next hop for `network`, and one more if it is a subnet router or an exit node."""
+        found = self._trace_ipv6(view.table[via].address)
         router = next((each for each in subnet_routers_for([view], to) if each.node == via), None)
         if router is not None and router.prefix_with(to) == network:
             role = router.describe_share(to)
@@ -137,13 +139,10 @@ class Tracer:
             if paths.path(owner).kind == "none":
                 raise _Unreachable(paths.reason(owner))
 
-    def _resolve_destination(self, text: str) -> tuple[IPv6Address, str]:
-        """The address that a text stands for, and the name of its owner if that is known."""
+    def _resolve_destination(self, text: str) -> IPv6Address:
         with suppress(ValueError):
-            to = IPv6Address(text)
-            return to, self._name_at(to)
-        to = find_host(self._views, text, self._wall).address
-        return to, self._name_at(to)
+            return IPv6Address(text)
+        return find_host(self._views, text, self._wall).address
 
     def _name_at(self, to: IPv6Address) -> str:
         for view in self._views.values():
@@ -199,8 +198,7 @@ class Tracer:
             return [_step(view.name, "here", view.display_name(key), last_reason)]
         reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
         steps = [_step(view.name, "here", view.display_name(first), reason)]
-        at = first
-        member = view.table[key]
+        at, member = first, view.table[key]
         relays = view.relays.of(member) if member.role is Role.CLIENT else None
         if relays is not None and not relays.carries_packets_of(first):
             reason = f"{view.display_name(key)} is a client, and {view.display_name(relays.relay)} is its relay"
@@ -214,32 +212,30 @@ class Tracer:
             return None
         allowed = ((prefix.prefixlen, key) for key, peer in view.plan.peers.items() for prefix in peer.allowed_ips
                    if to in prefix)  # fmt: skip
-        longest = max(allowed, default=None)
-        if longest is None:
-            return None
-        return next((key for key, member in view.table.items() if member.certified.wireguard == longest[1]), None)
+        _, wireguard_key = max(allowed, default=(0, None))
+        return next((key for key, member in view.table.items() if member.certified.wireguard == wireguard_key), None)
 
     def _steps_beyond(self, to: IPv6Address) -> list[Step]:
         """The steps to an address in another mesh, or in a prefix that a member advertises."""
-        routes = [
-            (route.prefix.prefixlen, view.id, route)
-            for view in self._views.values()
-            for route in view.chosen_routes
-            if to in route.prefix
-        ]
-        if steps := self._steps_to_own_share(to, [route.prefix for _, _, route in routes]):
+        routes = [(view, route) for view in self._views.values() for route in view.chosen_routes if to in route.prefix]
+        if steps := self._steps_to_own_share(to, [route.prefix for _, route in routes]):
             return steps
         if not routes:
             raise _Unreachable(why_unrouted(self._routes, to))
-        _, mesh, route = max(routes, key=lambda found: (found[0], found[1]))
-        view = self._views[mesh]
+        longest = max(route.prefix.prefixlen for _, route in routes)
+        ties = [(view, route) for view, route in routes if route.prefix.prefixlen == longest]
+        view, route = max(ties, key=lambda tie: tie[0].id)
         candidate, candidates = self._candidate_of(view, route, to)
         if candidate is None:
             reason = f"{route.prefix} is reached through {view.display_name(route.via)}"
             return self._steps_to_member(view, to, route.via, reason)
         _, reason = self._routes.state_and_rule(candidate, candidates, is_used=True)
         reason = f"{route.prefix} is the most specific route to {to}: {reason}"
-        steps = self._steps_to_member(view, to, route.via, reason)
+        return self._steps_to_member(view, to, route.via, reason) + self._steps_across_bridges(view, to, candidate)
+
+    def _steps_across_bridges(self, view: MeshView, to: IPv6Address, candidate: CandidateRoute) -> list[Step]:
+        """The steps from a route's next hop to the destination. The route lists its hops from its origin onward."""
+        steps = []
         *before, last = candidate.route.hops
         at, mesh_name = self._routes.bridge_name(view, last), self._routes.mesh_name(last)
         for hop in reversed(before):

@@ -134,12 +134,12 @@ def _read_token(source: str | None) -> str:
     text = decode(data)
     _reject_other_formats("the input", text)
     token = extract_token(text)
-    hint = "give only the text that `smeg-cli invite` printed"
-    if len(token) > MAX_TOKEN:
-        raise LocalError("token-unreadable", "the input is too long to be a token", hint)
     if not token:
         hint = "give the text that `smeg-cli invite` printed"
         raise LocalError("token-unreadable", "the input contains no token", hint)
+    hint = "give only the text that `smeg-cli invite` printed"
+    if len(token) > MAX_TOKEN:
+        raise LocalError("token-unreadable", "the input is too long to be a token", hint)
     if not (token.isascii() and token.isprintable()):
         raise LocalError("token-unreadable", "the input contains characters that are not valid in a token", hint)
     return token
@@ -170,8 +170,7 @@ def _terminal_without_echo() -> Iterator[int]:
     except OSError:
         terminal = os.dup(sys.stdin.fileno())
     try:
-        saved = termios.tcgetattr(terminal)
-        attributes = termios.tcgetattr(terminal)
+        saved, attributes = termios.tcgetattr(terminal), termios.tcgetattr(terminal)
         # In canonical mode, the terminal would truncate a long token to 4095 characters.
         attributes[_LFLAG_INDEX] &= ~(termios.ECHO | termios.ICANON)
         termios.tcsetattr(terminal, termios.TCSADRAIN, attributes)
@@ -191,7 +190,7 @@ def _read_pasted(terminal: int) -> bytes:
         if not select.select([terminal], [], [], NEXT_LINE_TIMEOUT if between_lines else None)[0]:
             break
         chunk = os.read(terminal, 4096)
-        data = (data + chunk).rpartition(_CONTROL_U)[2]
+        _discarded, _, data = (data + chunk).rpartition(_CONTROL_U)
         empty_line = not data.strip() and data.endswith((b"\n", b"\r"))
         if not chunk or _CONTROL_D in chunk or empty_line or _is_complete(data):
             break

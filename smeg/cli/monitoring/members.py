@@ -71,29 +71,27 @@ def _members_in(settings: CliSettings, mesh: str, states: Sequence[str]) -> Memb
 
 def _show_overview(result: MemberList) -> None:
     """Print one line per member and device. STATE and PATH share a cell, so an offline member's state can use both."""
-    rows_with_path: list[tuple[MemberRow | DeviceRow, str]] = [
-        *((row, _short_path(row)) for row in result.get("members", [])),
-        *((row, f"via {cell_text(row, 'via')}") for row in result.get("statics", [])),
-    ]
-    if not rows_with_path:
+    rows: list[MemberRow | DeviceRow] = [*result.get("members", []), *result.get("statics", [])]
+    if not rows:
         click.echo("no members", err=True)
         return
-    rows_with_path.sort(key=lambda each: cell_text(each[0], "name"))
-    address_field = "ipv4" if any(row.get("ipv4") for row, _ in rows_with_path) else "address"
+    rows.sort(key=lambda row: cell_text(row, "name"))
+    address_field = "ipv4" if any(row.get("ipv4") for row in rows) else "address"
     is_wide = terminal_width() >= _MIN_WIDE_COLUMNS
-    states = [presence_text(row, is_wide) for row, _ in rows_with_path]
+    states = [presence_text(row, in_full=is_wide) for row in rows]
     # The long states, such as "offline, last seen 2 h ago", do not widen the column.
     width = max(len(state) for state in ("STATE", *states) if "," not in state)
     heading = f"{'STATE':{width}}  PATH"
-    lines = [
-        [
-            cell_text(row, "name") + ("" if "node" in row else " (device)"),  # Only members have a node id.
-            cell_text(row, address_field),
-            state if row.get("presence") in ("offline", "disabled") else f"{state:{width}}  {path}".rstrip(),
-            _tags(row),
-        ]
-        for (row, path), state in zip(rows_with_path, states, strict=True)
-    ]
+    lines = []
+    for row, state in zip(rows, states, strict=True):
+        name = cell_text(row, "name")
+        if "node" in row:  # Only members have a node id.
+            path = _short_path(cast("MemberRow", row))
+        else:
+            name, path = f"{name} (device)", f"via {cell_text(row, 'via')}"
+        has_path = row.get("presence") not in ("offline", "disabled")
+        state_and_path = f"{state:{width}}  {path}".rstrip() if has_path else state
+        lines.append([name, cell_text(row, address_field), state_and_path, _tags(row)])
     # Until the table fits, these columns are truncated in turn, at most down to these widths.
     truncations = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_wide else 17),
                    ("NAME", 12), ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
@@ -167,8 +165,9 @@ def _preshared_key_age(row: MemberRow) -> str:
 
 def _path_words(row: PathFields) -> list[str]:
     path = row.get("path")
-    if path is None or path == "self" or (path == "direct" and row.get("handshake_age", 0) is None):
-        # Without a handshake, it is not known yet whether the tunnel works.
+    # Without a handshake, it is not known yet whether the tunnel works. The responses of `why` lack this field.
+    lacks_handshake = row.get("handshake_age", 0) is None
+    if path is None or path == "self" or (path == "direct" and lacks_handshake):
         return []
     return [path, row["relay"]] if row.get("relay") else [path]
 
@@ -190,7 +189,7 @@ def path_text(row: PathFields) -> str:
 
 def path_fields(row: PathFields) -> dict[str, str]:
     """The details of the path to a member, by label. Unknown values are empty."""
-    age, size = row.get("path_age", row.get("silent")), row.get("packet_size")
+    age, size = row.get("path_age", row.get("silent")), row.get("packet_size")  # `silent`: seconds without a response
     return {
         "path": _path_with_rtt(row),
         "lost earlier": _loss(row) and f"{_loss(row)} of the test pings that smeg-node sent recently",

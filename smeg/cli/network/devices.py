@@ -208,11 +208,10 @@ def _output_paths(output: Path | None, has_backup: bool) -> list[Path]:
 
 
 def _texts_by_heading(files: NewFiles) -> dict[str, str]:
-    """The text of each file, by its heading."""
-    first = {f"the main tunnel, via {files['via']}": files["configuration"]}
-    if "spare_configuration" not in files:
-        return first
-    return {**first, f"the spare tunnel, via {files['spare']}": files["spare_configuration"]}
+    texts = {f"the main tunnel, via {files['via']}": files["configuration"]}
+    if "spare_configuration" in files:
+        texts[f"the spare tunnel, via {files['spare']}"] = files["spare_configuration"]
+    return texts
 
 
 def _json_result(files: NewFiles, paths: list[Path]) -> Mapping[str, object]:

@@ -61,7 +61,6 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
         raise click.UsageError(f"this command is only for the smeg-node at {SOCKET}")
     require_root("disconnect this machine")
     config, was_down = load_config(None), is_down()
-    folder = config.state_dir
     meshes = _running_meshes(settings)
     member_lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
     _check_not_ephemeral(member_lists)
@@ -80,7 +79,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     if keep_block:
         changed |= _rearm_kill_switch(config)
     elif direct or not was_down:
-        changed |= as_owner(folder, lambda: lift_kill_switch(folder), bool)
+        changed |= as_owner(config.state_dir, lambda: lift_kill_switch(config.state_dir), bool)
     blocked = _is_kill_switch_enabled(config) and is_kill_switch_active()
     result = {"down": True, "changed": changed, "blocked": blocked, "dependents": warnings}
     show_done(settings, result, "this machine is down, and stays a member; `smeg-cli up` connects it again")
@@ -190,10 +189,11 @@ def _is_interactive(settings: CliSettings) -> bool:
 
 
 def _write_marker() -> None:
-    marker = next(filter(can_write, MARKERS), MARKERS[0])
+    preferred = MARKERS[0]  # The other marker is for machines with a read-only /etc.
+    marker = next(filter(can_write, MARKERS), preferred)
 
     def write() -> None:
-        if marker == MARKERS[0]:
+        if marker == preferred:
             with store_errors(f"create {marker.parent}"):
                 marker.parent.mkdir(exist_ok=True)
         else:

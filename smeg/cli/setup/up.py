@@ -214,7 +214,7 @@ def _check_ipv6(is_running: bool) -> None:
 
 
 def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
-    """The ids of the other meshes in which this node is alone. `up` creates such a mesh if its code was forgotten."""
+    """The ids of the other meshes in which this node is alone. `up` creates such a mesh if it is run without a code."""
     rows = settings.ask(LIST_MESHES({})).get("meshes", [])
     return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
 
@@ -233,7 +233,8 @@ def _ping_members(
     reached: list[str] = []
     timeout = _FIRST_PING_TIMEOUT
     others_deadline = math.inf
-    for _ in poll_for(_FIRST_REPLY_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)):
+    seconds = _FIRST_REPLY_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)
+    for _ in poll_for(seconds):
         others = _other_members(settings, mesh)
         if not others and not others_exist:
             return [], []
@@ -249,19 +250,15 @@ def _ping_members(
 
 def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
     """The result fields `next` (the join command for the next machine, if this node may invite), `note` (advice about
-    that command) and `firewall_commands` (commands that open the firewall)."""
+    that command) and `closed` (commands that open the firewall)."""
     if not may_be_admin(settings.ask, mesh):
         return _without_code(settings)
     try:
         code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
     except LocalError as error:
         return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
-    firewall_commands = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
-    return {
-        "next": f"smeg-cli up {code}",
-        "note": private_address_note(settings.ask, code),
-        "closed": firewall_commands,
-    }
+    commands = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
+    return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": commands}
 
 
 def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:
