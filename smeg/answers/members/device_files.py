@@ -91,7 +91,8 @@ class DeviceFiles:
         wanted, endpoints = self._always_routed(peer), file.endpoint_addresses
         if file.options is None:  # Release 1.3 has issued the file.
             wanted += self._unmapped_subnets
-            endpoints = tuple(endpoint.host for endpoint in self._view.table[peer].record.wireguard)
+            member = self._view.table.get(peer)  # The snapshot of the devices can lag behind that of the members.
+            endpoints = tuple(each.host for each in member.record.wireguard) if member is not None else ()
         elif RANGES not in file.options.networks:
             wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
         routable, allowed_ips = disjoint_from(wanted, parse_networks(endpoints)), parse_networks(file.networks)
