@@ -25,13 +25,13 @@ from smeg.answers.events.change_log import change_fields
 from smeg.answers.events.journal import Event
 from smeg.answers.metrics.families import QueueStats
 from smeg.answers.queries import PRECHECKS, QUERIES, Query, lacks_members, must_wait_for_snapshots
-from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH
 from smeg.answers.status_cache import StatusCache
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
 from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
 from smeg.commands.routes import WHY
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.configuration import Config
 from smeg.control_protocol import Command
 from smeg.core import Message

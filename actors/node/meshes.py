@@ -18,7 +18,7 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.runtime import Runtime
 from actors.runtimes.wiring import ActorRegistry, Slot
 from smeg import messages as m
-from smeg.answers.shared.mesh_view import find_mesh
+from smeg.answers.shared.lookup import find_mesh
 from smeg.commands.meshes import JoinedMesh, LeftMesh
 from smeg.commands.values import MeshName
 from smeg.core import Message

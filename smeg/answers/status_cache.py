@@ -27,8 +27,8 @@ from smeg.answers.routes.exits import exit_status
 from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.routes.withheld_offers import with_withdrawal_reasons, withheld_notes
-from smeg.answers.shared.lookup import Lookup
-from smeg.answers.shared.mesh_view import MeshView, find_memberships, find_mesh
+from smeg.answers.shared.lookup import Lookup, find_memberships, find_mesh
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.status.notes import general_notes, tcp_fallback_notes, unreachable_member_notes
 from smeg.answers.status.offline_members import offline_member_notes
 from smeg.answers.status.problems import name_conflicts, path_problems

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.answers.shared.mesh_view import find_memberships
+from smeg.answers.shared.lookup import find_memberships
 from tests.helpers.variations import long_cases
 from tests.local.name_targets import led_to
 from tests.local.worlds import UntracedWorld

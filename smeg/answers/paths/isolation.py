@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from smeg.answers.routes.exits import names_of_used_exits
-from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH, MeshView
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import MAX_NAMED, first_few, with_and
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT, WEB_PORTS
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint, is_host_name, is_private

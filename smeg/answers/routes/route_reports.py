@@ -13,8 +13,9 @@ from ipaddress import IPv6Network
 from msgspec import Struct, field
 
 from smeg.answers.routes.forecast import Forecast
-from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH, MeshView
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.routes import OfferRow, RouteList, RouteRow
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route

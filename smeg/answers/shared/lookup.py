@@ -1,4 +1,4 @@
-"""Resolves a name on the command line to a member, a device, or the target of a DNS record that an admin has added.
+"""Resolves a name on the command line to a mesh, a member, a device, or the target of an admin's DNS record.
 
 The precedence is that of the DNS server: node id, exact record, member, device, and last a wildcard or split DNS
 domain. A record outside its mesh's zone resolves only if this host has accepted its domain (`smeg-cli name accept`).
@@ -9,19 +9,31 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
+from typing import TypeVar
 
 from msgspec import Struct
 
-from smeg.answers.shared.mesh_view import MeshView, find_memberships
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
+from smeg.membership.name_conflicts import name_keepers
+from smeg.model.membership.name_resolution import (
+    Candidate,
+    NameResolver,
+    ambiguous_name_error,
+    describe_member,
+    member_candidates,
+    names_of,
+    unknown_node,
+)
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name, key_of
 from smeg.names.external_domains import ExternalDomains
 
+V = TypeVar("V")
 Views = Mapping[str, MeshView]
 
 
@@ -71,9 +83,8 @@ class Lookup(Struct, frozen=True):
             raise LocalError("unknown-node", message, "look the name up with `getent hosts NAME`, and use the address")
         if not self._is_accepted(match):
             message = f"{name} is a name of {view.name} in a domain that this host has not accepted"
-            raise LocalError(
-                "unknown-node", message, f"run `sudo smeg-cli name accept {view.name} {match.record.base}`"
-            )
+            hint = f"run `sudo smeg-cli name accept {view.name} {match.record.base}`"
+            raise LocalError("unknown-node", message, hint)
         if not isinstance(target, SubnetHost):
             if target in view.table:
                 return target
@@ -148,3 +159,45 @@ def _split_zone(views: Views, text: str) -> tuple[Views, str]:
         if found:
             return found, ".".join(labels[:end])
     return views, text
+
+
+def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
+    """Find a mesh by its name, its id or a unique prefix of either. Both dicts are by mesh id. Raises `LocalError`."""
+    text = label_or_text(text)
+    resolver = NameResolver((Candidate(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH)
+    by_prefix = [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
+    found = resolver.meanings(text) or by_prefix
+    if not found:
+        known = ", ".join(sorted(names.values()))
+        how_to_join = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
+        hint = f"this node is in {known}" if known else how_to_join
+        raise LocalError("unknown-mesh", f"this node is not in a mesh called {text!r}", hint)
+    if len(found) > 1:
+        candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT_ID_LENGTH]})" for mesh in sorted(found))
+        hint = "type the whole name, or the id"
+        if len({names[mesh] for mesh in found}) == 1:
+            hint = f"give the id instead, such as {min(found)[:SHORT_ID_LENGTH]}"
+        raise LocalError("ambiguous-mesh", f"{text!r} could be any of {candidates}", hint)
+    return values[found[0]]
+
+
+def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
+    """Find a node by its name, its id or a unique prefix of the id, and return it with each of its meshes. As in DNS, a
+    duplicate name means the live node that had it first. Raises `LocalError`."""
+    members = {key: member for view in views.values() for key, member in view.table.items()}
+    dead = {key for view in views.values() for key in view.pruned}
+    gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
+    former = (Candidate(key, node_id(key), rank=1) for key in gone)
+    found = NameResolver((*member_candidates(members), *former)).meanings(text)
+    matches = {key: members[key] for key in found if key in members}
+    if not matches:
+        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
+        names = [name for member in members.values() for name in names_of(member)]
+        names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
+        unknown = unknown_node(text, names=names) if members else unknown_node(text, no_mesh)
+        raise next(filter(None, (view.former_members.explain(text, view.name) for view in views.values())), unknown)
+    alive = {key: member for key, member in matches.items() if key not in dead}
+    first_owners = name_keepers(members, alive or matches)
+    if len(first_owners) > 1:
+        raise ambiguous_name_error(text, [describe_member(matches[each], each in dead) for each in first_owners])
+    return [(view, first_owners[0]) for view in views.values() if first_owners[0] in view.table]

@@ -6,7 +6,6 @@ A new snapshot needs a case in `MeshView.update`, and the Control actor as a rec
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from typing import TypeVar
 
 from msgspec import Struct, field
 
@@ -15,27 +14,16 @@ from smeg.answers.shared.path_history import PathHistory
 from smeg.answers.shared.wording import with_admin_names
 from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
-from smeg.commands.values import MeshName, NodeName
+from smeg.commands.values import SHORT_ID_LENGTH, MeshName, NodeName
 from smeg.core import Message
-from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, Member, Route
-from smeg.errors import LocalError, Problem
+from smeg.errors import Problem
 from smeg.membership.admins import is_founder
 from smeg.membership.former_members import FormerMembers
-from smeg.membership.name_conflicts import name_keepers
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import (
-    Candidate,
-    NameResolver,
-    ambiguous_name_error,
-    describe_member,
-    member_candidates,
-    names_of,
-    unknown_node,
-)
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.rules_value import summary
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, Quality
@@ -43,10 +31,6 @@ from smeg.model.tunnels.path_state import PathState
 from smeg.names.index import MeshNames
 from smeg.paths.relays import Relays
 from smeg.replacing import replace
-
-V = TypeVar("V")
-SHORT_ID_LENGTH = 12
-"""The number of characters of an id that are shown if there is no name."""
 
 
 class MeshView(Struct):
@@ -78,6 +62,7 @@ class MeshView(Struct):
     observed_failures: frozenset[bytes] = frozenset()
     """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
+    """The source of `facts`. It also has the admins' certificates (`authority`)."""
     own_certificates: m.OwnCertificates | None = None
     digest: bytes = b""
     """The root digest of this node's replica."""
@@ -230,7 +215,7 @@ class MeshView(Struct):
 
     @property
     def pruned(self) -> frozenset[NodeKey]:
-        """Includes ephemeral members that have been offline long enough to be hidden from `table`."""
+        """The failed members, including ephemeral ones that have been offline long enough to be left out of `table`."""
         return self.liveness.pruned if self.liveness is not None else frozenset()
 
     @property
@@ -327,45 +312,3 @@ class MeshView(Struct):
         """The name of a member, or the short id of any other node."""
         member = self.table.get(key)
         return member.record.name if member is not None else node_id(key)[:SHORT_ID_LENGTH]
-
-
-def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
-    """Find a mesh by its name, its id or a unique prefix of either. Both dicts are by mesh id. Raises `LocalError`."""
-    text = label_or_text(text)
-    resolver = NameResolver((Candidate(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH)
-    exact = resolver.meanings(text)
-    found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
-    if not found:
-        known = ", ".join(sorted(names.values()))
-        how_to_join = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
-        hint = f"this node is in {known}" if known else how_to_join
-        raise LocalError("unknown-mesh", f"this node is not in a mesh called {text!r}", hint)
-    if len(found) > 1:
-        candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT_ID_LENGTH]})" for mesh in sorted(found))
-        hint = "type the whole name, or the id"
-        if len({names[mesh] for mesh in found}) == 1:
-            hint = f"give the id instead, such as {min(found)[:SHORT_ID_LENGTH]}"
-        raise LocalError("ambiguous-mesh", f"{text!r} could be any of {candidates}", hint)
-    return values[found[0]]
-
-
-def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[MeshView, NodeKey]]:
-    """Find a node by its name, its id or a unique prefix of the id, and return it with each of its meshes. As in DNS, a
-    duplicate name means the live node that had it first. Raises `LocalError`."""
-    members = {key: member for view in views.values() for key, member in view.table.items()}
-    dead = {key for view in views.values() for key in view.pruned}
-    gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
-    former = (Candidate(key, node_id(key), rank=1) for key in gone)
-    found = NameResolver((*member_candidates(members), *former)).meanings(text)
-    matches = {key: members[key] for key in found if key in members}
-    if not matches:
-        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
-        names = [name for member in members.values() for name in names_of(member)]
-        names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
-        unknown = unknown_node(text, names=names) if members else unknown_node(text, no_mesh)
-        raise next(filter(None, (view.former_members.explain(text, view.name) for view in views.values())), unknown)
-    alive = {key: member for key, member in matches.items() if key not in dead}
-    holders = name_keepers(members, alive or matches)
-    if len(holders) > 1:
-        raise ambiguous_name_error(text, [describe_member(matches[each], each in dead) for each in holders])
-    return [(view, holders[0]) for view in views.values() if holders[0] in view.table]

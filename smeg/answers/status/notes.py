@@ -103,11 +103,8 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
 def _unconfirmed_rules(view: MeshView) -> list[Problem]:
     if not view.rules_trial_until:
         return []
-    until = utc_time(view.rules_trial_until)
-    message = (
-        f"the access rules of {view.name} are on trial: "
-        f"unless confirmed, they roll back at {until:%Y-%m-%d %H:%M:%S} UTC"
-    )
+    until = f"{utc_time(view.rules_trial_until):%Y-%m-%d %H:%M:%S} UTC"
+    message = f"the access rules of {view.name} are on trial: unless confirmed, they roll back at {until}"
     return [RULES_UNCONFIRMED.problem(message)]
 
 
@@ -132,11 +129,8 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
 
 def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
     if policy.paused_until:
-        until = utc_time(policy.paused_until)
-        message = (
-            f"the exit node is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
-        )
-        yield EXIT_PAUSED.problem(message)
+        until = f"{utc_time(policy.paused_until):%Y-%m-%d %H:%M:%S} UTC"
+        yield EXIT_PAUSED.problem(f"the exit node is paused: internet traffic leaves this host directly until {until}")
 
 
 def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Problem:
