@@ -62,7 +62,7 @@ class _Lookup(Struct, eq=False):
     """If set, sockets are bound to this interface."""
     mark: int = 0
     links: Mapping[Server, str | None] = {}
-    """The interface that leads to each server, unless an exit node diverts the query."""
+    """The interface that leads to each server, unless the query goes to an exit node."""
     on_link: Collection[Server] = ()
     """Servers on this host or its links, for which `interface` is ignored."""
     deadline: float = 0.0
@@ -81,7 +81,8 @@ class _Attempt(Struct, eq=False):
 
 
 class DnsForwarder:
-    """`resolvers` returns the default servers, and is called per query. The caller must limit `pending`."""
+    """Runs concurrent queries, whose number (`pending`) the caller must limit. `resolvers` lists the default
+    servers."""
 
     def __init__(self, resolvers: Callable[[], Sequence[Server]]) -> None:
         self._resolvers = resolvers
@@ -106,9 +107,8 @@ class DnsForwarder:
     ) -> None:
         """Forward a query (`raw` is its wire form) to the default servers or, with `exit_interface`, only to the exit
         node behind it. `done` is called once, possibly before this returns."""
-        servers = _EXIT_SERVERS if exit_interface else self._resolvers()[:MAX_RESOLVERS]
-        ordered = self._demoted_last(servers, now)
-        self._begin(_Lookup(query, raw, tcp, done, ordered, now, exit_interface, EXIT_MARK if exit_interface else 0))
+        servers, mark = (_EXIT_SERVERS, EXIT_MARK) if exit_interface else (self._resolvers()[:MAX_RESOLVERS], 0)
+        self._begin(_Lookup(query, raw, tcp, done, self._demoted_last(servers, now), now, exit_interface, mark))
 
     def ask_by_links(
         self,
@@ -126,7 +126,6 @@ class DnsForwarder:
     def ask_server(
         self, server: Server, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
     ) -> None:
-        """Send a query to this server alone."""
         self._begin(_Lookup(query, raw, tcp, done, [server], now))
 
     def ask_split_dns(
@@ -148,18 +147,18 @@ class DnsForwarder:
         ordered = self._demoted_last([address for each in servers for address in _addresses(route, each)], now)
         on_link = [address for each in servers if route.mesh.is_local(each.host) for address in _addresses(route, each)]
         interface = route.mesh.interface
-        # The fwmark keeps the query from being diverted to an exit node.
+        # The fwmark keeps the query from being routed to an exit node.
         self._begin(_Lookup(route.query, raw, tcp, done, ordered, now, interface, DIRECT_MARK, on_link=on_link))
 
-    def _test_split_dns_server(self, suspect: Suspect, now: float) -> None:
-        test = suspect.probe()
+    def _probe_split_dns_server(self, suspect: Suspect, now: float) -> None:
+        """Health-check a server that has left a query unanswered."""
+        probe = suspect.probe()
 
         def record(response: bytes | None) -> None:
-            self.split_dns_health.record_probe(
-                suspect, response is None and self._is_unresponsive(test, suspect.server)
-            )
+            has_failed = response is None and self._is_unresponsive(probe, suspect.server)
+            self.split_dns_health.record_probe(suspect, has_failed)
 
-        self._ask_split_dns_servers(test, [suspect.server], test.query.to_wire(), tcp=False, done=record, now=now)
+        self._ask_split_dns_servers(probe, [suspect.server], probe.query.to_wire(), tcp=False, done=record, now=now)
 
     def _is_unresponsive(self, route: ToSplitDns, server: DnsServer) -> bool:
         """Whether all addresses of the server are demoted. False if it has none."""
@@ -199,7 +198,7 @@ class DnsForwarder:
             else:
                 self._finish(lookup, lookup.failure)
         for suspect in self.split_dns_health.take_due_probes(schedule):
-            self._test_split_dns_server(suspect, schedule.now)
+            self._probe_split_dns_server(suspect, schedule.now)
 
     def close(self) -> None:
         for attempt in list(self._attempts.values()):
@@ -231,12 +230,7 @@ class DnsForwarder:
         query_id = secrets.token_bytes(2)
         message = query_id + lookup.raw[2:]
         try:
-            if lookup.interface and server not in lookup.on_link:
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, lookup.interface.encode())
-            if lookup.mark:
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, lookup.mark)
-            if (link := lookup.links.get(server)) is not None and _needs_binding(server, link):
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(link))
+            _set_egress(sock, lookup, server)
             sock.connect(address)
             if not lookup.tcp:
                 sock.send(message)
@@ -304,9 +298,19 @@ class DnsForwarder:
         attempt.socket.close()
 
 
+def _set_egress(sock: socket.socket, lookup: _Lookup, server: Server) -> None:
+    """Set the interface and fwmark for a query to `server`. Raises `OSError`."""
+    if lookup.interface and server not in lookup.on_link:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, lookup.interface.encode())
+    if lookup.mark:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, lookup.mark)
+    if (link := lookup.links.get(server)) is not None and _needs_binding(server, link):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(link))
+
+
 def _needs_binding(server: Server, link: str) -> bool:
     """Whether routing would send the query through another interface than `link`. Otherwise the socket stays unbound,
-    so that an exit node can divert it. Raises `OSError`."""
+    so that the route to an exit node can apply. Raises `OSError`."""
     routed = look_up(Packet(ip_address(server[0].partition("%")[0]), 0, DIRECT_MARK))
     return routed.kind != "local" and routed.interface != link
 

@@ -107,7 +107,7 @@ class _HostsFileInHelper(HostsFile):
         force: bool = False, long_names: Iterable[FqdnEntry] = (),
     ) -> bool:  # fmt: skip
         packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
-        zones = {str(network): zones for network, zones in meshes.items()}
+        zones = {str(network): mesh_zones for network, mesh_zones in meshes.items()}
         packed_long_names = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
         request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), force, packed_long_names)
         is_written, self.short_names = root_helper.ask(request, tuple[bool, frozenset[str]])
@@ -142,7 +142,6 @@ def _try_take_lease(file: FileIO) -> bool:
 
 
 def _write_difference(file: int, before: bytes, after: bytes) -> None:
-    """Write only the part of the file that differs."""
     if len(after) > len(before):
         # Write the additional bytes at the end first. If the disk is full, the rest of the file is still untouched.
         try:

@@ -46,8 +46,9 @@ Generation = tuple[int, int, int]
 """The ifindex, and the inode and ctime of resolved's socket. It changes when either is recreated."""
 
 
-def _has_resolvectl() -> bool:
-    return shutil.which(PROGRAM) is not None
+def _is_usable(path: Path) -> bool:
+    """Whether resolved listens at `path`, and `resolvectl` is installed."""
+    return is_running(path) and shutil.which(PROGRAM) is not None
 
 
 def is_running(path: Path = SOCKET) -> bool:
@@ -60,7 +61,7 @@ def is_running(path: Path = SOCKET) -> bool:
 
 def is_system_resolver(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET) -> bool:
     """Whether /etc/resolv.conf links to resolved's stub file, resolved runs, and `resolvectl` is installed."""
-    return configuration.resolve() == path.parent / "stub-resolv.conf" and _has_resolvectl() and is_running(path)
+    return configuration.resolve() == path.parent / "stub-resolv.conf" and _is_usable(path)
 
 
 class _Link(Struct):
@@ -76,12 +77,15 @@ class _Link(Struct):
 
 
 class ResolvedLinks:
+    """Keeps each mesh interface registered, running one `resolvectl` sequence at a time."""
+
     def __init__(self, socket: Path = SOCKET, fallback: FallbackMonitor | None = None) -> None:
         self._socket = socket
         self._fallback = fallback
         self._is_reverting = False
         """Whether links are being reverted instead of registered, to protect the fallback servers."""
         self._awaits_fallback = False
+        """Whether the check of the fallback servers is still running."""
         self._links: dict[str, _Link] = {}
         """By mesh id."""
         self._in_progress: tuple[CommandSequence | root_helper.CommandsInHelper, _Link] | None = None
@@ -95,7 +99,6 @@ class ResolvedLinks:
 
     @property
     def is_registered(self) -> bool:
-        """Whether any interface has been registered."""
         return not self._is_reverting and any(link.registered is not None for link in self._links.values())
 
     @property
@@ -114,11 +117,9 @@ class ResolvedLinks:
         """Whether resolved runs, and a registration is running or still has to be started."""
         if self._in_progress is not None:
             return True
-        if not (is_running(self._socket) and _has_resolvectl()):
-            return False
-        links = self._links.values()
-        return any(
-            each.registered is None or each.registered != _generation(each.interface, self._socket) for each in links
+        return _is_usable(self._socket) and any(
+            link.registered is None or link.registered != _generation(link.interface, self._socket)
+            for link in self._links.values()
         )
 
     def add(self, mesh: str, interface: str, domains: tuple[str, ...], external: tuple[str, ...] = ()) -> None:
@@ -166,13 +167,15 @@ class ResolvedLinks:
 
     def close(self) -> None:
         if self._in_progress is not None:
-            self._in_progress[0].close()
+            commands, _ = self._in_progress
+            commands.close()
         if self._fallback is not None:
             self._fallback.close()
 
     def _handle_result(self, link: _Link, error: str, server: str, now: float) -> Problem | None:
         """Finish a registration and return its problem, or restart it without the external domains."""
-        if error and link.external and not (self._external_error or self._is_reverting):
+        had_external_domains = bool(link.external) and not (self._external_error or self._is_reverting)
+        if error and had_external_domains:
             self._external_error = f"only the mesh's own zone is registered, not the accepted domains: {error}"
             self._in_progress = _start_registration(link.interface, server, link.domains, now), link
             return None
@@ -187,7 +190,7 @@ class ResolvedLinks:
     def _poll_fallback(self, now: float) -> None:
         if self._fallback is None:
             return
-        self._awaits_fallback = not self._fallback.poll(is_running(self._socket) and _has_resolvectl(), now)
+        self._awaits_fallback = not self._fallback.poll(_is_usable(self._socket), now)
         if self._is_reverting != bool(self._fallback.depends_on_fallback):
             self._is_reverting = not self._is_reverting
             for link in self._links.values():
@@ -212,24 +215,24 @@ def _run_in_helper(interface: str, server: str, domains: tuple[str, ...], now: f
 
 
 def run_registration(interface: str, server: str, domains: tuple[str, ...], now: float) -> CommandSequence:
-    return CommandSequence(_resolvectl_commands(_Link(interface, domains), server), TIMEOUT, now)
+    return CommandSequence(_resolvectl_commands(interface, server, domains), TIMEOUT, now)
 
 
 _start_registration = root_helper.here_or_in_helper(run_registration, _run_in_helper)
 
 
-def _resolvectl_commands(link: _Link, server: str) -> list[list[str]]:
-    if not link.domains:
-        return [[PROGRAM, "revert", link.interface]]
-    options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in link.domains]
+def _resolvectl_commands(interface: str, server: str, domains: tuple[str, ...]) -> list[list[str]]:
+    if not domains:
+        return [[PROGRAM, "revert", interface]]
+    options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in domains]
     return [
-        [PROGRAM, "dns", link.interface, server],
+        [PROGRAM, "dns", interface, server],
         # With `DNSOverTLS=yes` in resolved.conf, resolved would otherwise use TLS to this local server.
-        [PROGRAM, "dnsovertls", link.interface, "no"],
-        [PROGRAM, "domain", link.interface, *options],
+        [PROGRAM, "dnsovertls", interface, "no"],
+        [PROGRAM, "domain", interface, *options],
         # Negative trust anchors: these zones are unsigned, so DNSSEC validation would reject them.
-        [PROGRAM, "nta", link.interface, *(domain.removeprefix(".") for domain in link.domains)],
-        [PROGRAM, "default-route", link.interface, "false"],
+        [PROGRAM, "nta", interface, *(domain.removeprefix(".") for domain in domains)],
+        [PROGRAM, "default-route", interface, "false"],
     ]
 
 
@@ -245,4 +248,4 @@ def _generation(interface: str, path: Path) -> Generation | None:
         index = socket.if_nametoindex(interface)
     except OSError:
         return None
-    return (index, found.st_ino, found.st_ctime_ns) if is_running(path) and _has_resolvectl() else None
+    return (index, found.st_ino, found.st_ctime_ns) if _is_usable(path) else None

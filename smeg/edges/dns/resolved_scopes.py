@@ -144,6 +144,7 @@ def _read_delegates() -> list[_Delegate]:
 def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedServer]:
     """The manager's list minus each link's own servers. The ifindex cannot tell them apart, because a global `DNS=`
     entry can name an interface too."""
+    # Reversed, so that `remove` takes the last of equal entries: the links' servers follow the global ones.
     remaining = manager.servers[::-1]
     for index, link in links.items():
         for server in link.servers:

@@ -48,7 +48,7 @@ class _Cache(Struct):
 
 
 class ShortNames:
-    """Times are monotonic seconds. `changed` is called from a worker thread after each lookup."""
+    """Caches the checks. Times are monotonic seconds. `changed` is called from a worker thread after each lookup."""
 
     def __init__(
         self, changed: Callable[[], None], configuration: Path = Path("/etc/resolv.conf"), is_metered: bool = False
@@ -134,7 +134,8 @@ def search_domains(resolv_conf: str) -> tuple[str, ...]:
     found = socket.gethostname().partition(".")[2].split()
     for line in resolv_conf.splitlines():
         word, *domains = line.split() or [""]
-        found = domains if word in ("search", "domain") else found
+        if word in ("search", "domain"):
+            found = domains
     return tuple(domain.rstrip(".") for domain in found if domain.strip(".") and not domain.startswith(SHORT_LABEL))
 
 

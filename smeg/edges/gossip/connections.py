@@ -128,7 +128,7 @@ class Connections:
         self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD_BYTES
         self._limits = limits
         self._non_members_swept_at = self._members_swept_at = -math.inf
-        self.key_answer: Callable[[], bytes] = bytes
+        self.key_answer: Callable[[], bytes] = lambda: b""
         """Builds the reply to a key query."""
         self.cuts = 0
         self.flooded_by = ""
@@ -216,7 +216,6 @@ class Connections:
             self._by_key[curve] = others
 
     def record_delivered(self, descriptor: int, size: int) -> None:
-        """Record that libzmq has delivered `size` bytes from this connection."""
         if connection := self._open.get(descriptor):
             connection.delivered += size
             self._silent.discard(descriptor)
@@ -250,13 +249,15 @@ class Connections:
     def sweep(self, schedule: Schedule) -> None:
         """When due, reply to key queries, and cut connections that buffer too much or exceed the non-member timeout."""
         now = schedule.now
-        check_members = bool(self._open) and schedule.is_due(self._members_swept_at + SWEEP_ALL_EVERY, TIMER_SLACK)
-        if check_members:
+        if self._open and schedule.is_due(self._members_swept_at + SWEEP_ALL_EVERY, TIMER_SLACK):
             self._members_swept_at = now
-        elif not (self._non_members and schedule.is_due(self._non_members_swept_at + SWEEP_NON_MEMBERS_EVERY)):
+            members = self._take_next_to_sweep()
+        elif self._non_members and schedule.is_due(self._non_members_swept_at + SWEEP_NON_MEMBERS_EVERY):
+            members = []
+        else:
             return
         self._non_members_swept_at = now
-        for descriptor in self._non_members.union(self._next_to_sweep() if check_members else ()):
+        for descriptor in self._non_members.union(members):
             self._sweep_connection(descriptor, now)
 
     def _sweep_connection(self, descriptor: int, now: float) -> None:
@@ -265,7 +266,8 @@ class Connections:
             self.record_closed(descriptor)
             return
         # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the reply must follow.
-        if info.received == len(QUERY) and info.sent >= GREETING_BYTES and not connection.delivered:
+        is_key_query = info.received == len(QUERY) and not connection.delivered
+        if is_key_query and info.sent >= GREETING_BYTES:
             write_raw_reply(descriptor, len(QUERY), self.key_answer())
             self._untrack(descriptor)
             shut_down(descriptor)
@@ -276,7 +278,7 @@ class Connections:
         if is_buffering or is_expired:
             self.cut(descriptor)
 
-    def _next_to_sweep(self) -> list[int]:
+    def _take_next_to_sweep(self) -> list[int]:
         waiting = self._to_sweep or list(self._open)
         self._to_sweep = waiting[MAX_SWEPT:]
         return [descriptor for descriptor in waiting[:MAX_SWEPT] if descriptor in self._open]

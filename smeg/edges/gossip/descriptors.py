@@ -49,10 +49,7 @@ class TcpInfo(Struct, frozen=True):
 
 def tcp_info(descriptor: int) -> TcpInfo | None:
     """None if this is not a TCP connection, or no longer one."""
-    try:
-        with _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
-            info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _RTT_AND_BYTES.size)
-    except OSError:
+    if (info := _read_tcp_info(descriptor, _RTT_AND_BYTES.size)) is None:
         return None
     if len(info) < _RTT_AND_BYTES.size:
         return TcpInfo()
@@ -60,10 +57,15 @@ def tcp_info(descriptor: int) -> TcpInfo | None:
     return TcpInfo(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), received, sent)
 
 
+def _read_tcp_info(descriptor: int, size: int) -> bytes | None:
+    with suppress(OSError), _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as tcp:
+        return tcp.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, size)
+    return None
+
+
 def round_trip(descriptor: int) -> RoundTrip:
-    """The round-trip time of a connection, or `UNKNOWN_RTT`."""
     info = tcp_info(descriptor)
-    return info.round_trip if info is not None else RoundTrip()
+    return info.round_trip if info is not None else UNKNOWN_RTT
 
 
 def receive_idle_time(descriptor: int) -> float | None:
@@ -81,10 +83,7 @@ def receive_idle_time(descriptor: int) -> float | None:
 
 def is_backing_off(descriptor: int) -> bool:
     """Whether TCP is retransmitting with a timeout of at least `_LONG_RTO_SECONDS`."""
-    try:
-        with _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
-            info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _RETRANSMISSION.size)
-    except OSError:
+    if (info := _read_tcp_info(descriptor, _RETRANSMISSION.size)) is None:
         return False
     retransmits, rto = _RETRANSMISSION.unpack(info)
     return bool(retransmits and rto * _MICROSECOND >= _LONG_RTO_SECONDS)
@@ -92,11 +91,9 @@ def is_backing_off(descriptor: int) -> bool:
 
 def local_address(descriptor: int) -> str:
     """The local address, with IPv4-mapped addresses as IPv4. Empty if the connection is closed."""
-    try:
-        with _wrap_descriptor(descriptor) as connection:
-            return str(_ip_of(connection.getsockname()) or "")
-    except OSError:
-        return ""
+    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
+        return str(_ip_of(connection.getsockname()) or "")
+    return ""
 
 
 def remote_address(descriptor: int) -> str:

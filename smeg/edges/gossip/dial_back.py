@@ -48,8 +48,6 @@ Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 
 
 class DialBackAttempt(Struct):
-    """One running test, created by `start_attempt`."""
-
     request: m.DialBack
     gossip: ProvenEndpoints
     wireguard: ProvenEndpoints
@@ -80,6 +78,9 @@ class DialBackAttempt(Struct):
         both_work = self.tcp_works and self.udp_works
         if now < self.deadline and not (both_work and (self.ping_answered or self.echo is None)):
             return None
+        return self._report(both_work)
+
+    def _report(self, both_work: bool) -> m.DialledBack:
         request, result = self.request, None
         # A client publishes no endpoints, so failing to reach it proves nothing.
         has_endpoints = request.member.may_be_peer and request.member.record.gossip
@@ -146,8 +147,6 @@ def start_attempt(own_key: Secret, request: m.DialBack, resolve: Resolve, now: f
 
 
 class DialBacks:
-    """All running attempts."""
-
     def __init__(self, own_key: Secret) -> None:
         self._own_key = own_key
         """This node's real CURVE key, so that the member's rate limit for non-members does not apply."""

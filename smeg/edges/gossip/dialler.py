@@ -2,7 +2,8 @@
 
 Each attempt is one `connect` of a shared ROUTER socket, under a new routing id. It sends a hello, and the connection is
 *established* once the hello is answered. libzmq's own reconnection is disabled by a very long interval, because it has
-no jitter and cannot move on to another endpoint. `curve` is always a public CURVE key.
+no jitter and cannot move on to another endpoint. A *target* is a node that is dialled, and `curve` is its public CURVE
+key.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ _MONITORED_EVENTS = (
 
 
 class Dialler:
-    """All outbound connections. Events are appended to `events`."""
+    """Owns the outbound connections, and appends their events to `events`. Times are monotonic seconds."""
 
     def __init__(
         self,
@@ -85,14 +86,12 @@ class Dialler:
         return iter(self._targets)
 
     def count_established(self) -> int:
-        """The number of established connections."""
-        return sum(1 for target in self._targets.values() if target.attempt and target.attempt.answered_at is not None)
+        return sum(1 for target in self._targets.values() if target.established)
 
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
-        """Yield (key, RTT) for each established connection."""
         for target in self._targets.values():
-            if target.attempt and target.attempt.answered_at is not None and target.attempt.descriptor is not None:
-                yield target.curve, round_trip(target.attempt.descriptor)
+            if (attempt := target.established) and attempt.descriptor is not None:
+                yield target.curve, round_trip(attempt.descriptor)
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Keep a connection to `curve`. If it is already dialled, the new endpoints apply from the next attempt on."""
@@ -119,22 +118,16 @@ class Dialler:
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         target = self._add_or_update_target(curve, endpoints, now)
-        if target is None or target.attempt is None or target.attempt.endpoint in target.endpoints:
-            return
-        if target.attempt.answered_at is not None:
+        if target is not None and (attempt := target.established) and attempt.endpoint not in target.endpoints:
             target.position = 0
-            self._reconnect(target, target.attempt, now)
+            self._reconnect(target, attempt, now)
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """Redial the connections from local addresses that this host has lost."""
         for target in self._targets.values():
             attempt = target.attempt
-            if attempt is None or attempt.descriptor is None or local_address(attempt.descriptor) not in addresses:
-                continue
-            if attempt.answered_at is None:
-                self._fail(target, attempt, Reason.CLOSED, now)
-            else:
-                self._reconnect(target, attempt, now)
+            if attempt and attempt.descriptor is not None and local_address(attempt.descriptor) in addresses:
+                self._handle_lost_connection(target, attempt, now)
 
     def reset_backoff(self, now: float) -> None:
         """Promptly redial every key without a TCP connection, aborting pending connects. Call this after a network
@@ -149,10 +142,8 @@ class Dialler:
     def redial_stalled(self, curves: Iterable[bytes], now: float) -> None:
         """Replace the connections to these keys that are in TCP retransmission backoff."""
         for target in filter(None, map(self._targets.get, curves)):
-            attempt = target.attempt
-            if attempt is None or attempt.answered_at is None or attempt.descriptor is None:
-                continue
-            if is_backing_off(attempt.descriptor):
+            attempt = target.established
+            if attempt and attempt.descriptor is not None and is_backing_off(attempt.descriptor):
                 self._reconnect(target, attempt, now)
 
     def connected_from(self, curve: bytes, address: str, now: float) -> None:
@@ -172,18 +163,12 @@ class Dialler:
         set_keepalive(self.socket, limits)
         self._user_timeout = limits.user_timeout
         for target in self._targets.values():
-            if target.attempt is not None and target.attempt.answered_at is not None:
-                self._reconnect(target, target.attempt, now)
+            if attempt := target.established:
+                self._reconnect(target, attempt, now)
 
     def _add_or_update_target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
         """Returns None if the target is new and has no usable endpoint, or if `max_outbound` is reached."""
-        usable = []
-        for endpoint in endpoints[: self._limits.max_endpoints]:
-            if address := canonical_endpoint(endpoint):
-                usable.append(address)
-            else:
-                self._events.append(ConnectFailed(curve, endpoint, Reason.BAD_ENDPOINT))
-        distinct = tuple(dict.fromkeys(usable))
+        distinct = self._check_endpoints(curve, endpoints)
         target = self._targets.get(curve)
         if target is not None:
             target.wanted_at = now
@@ -198,12 +183,20 @@ class Dialler:
             target = self._targets[curve] = Target(curve, distinct, retry_at=now, wanted_at=now)
         return target
 
+    def _check_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+        """Report each unusable endpoint as an event. Returns the others, canonical and without duplicates."""
+        usable = []
+        for endpoint in endpoints[: self._limits.max_endpoints]:
+            if canonical := canonical_endpoint(endpoint):
+                usable.append(canonical)
+            else:
+                self._events.append(ConnectFailed(curve, endpoint, Reason.BAD_ENDPOINT))
+        return tuple(dict.fromkeys(usable))
+
     def routing_id(self, curve: bytes) -> bytes | None:
         """The routing id of the established connection to `curve`, if any."""
         target = self._targets.get(curve)
-        if target is None or target.attempt is None or target.attempt.answered_at is None:
-            return None
-        return target.attempt.routing_id
+        return attempt.routing_id if target is not None and (attempt := target.established) else None
 
     def is_connected_to(self, endpoint: Endpoint) -> bool:
         """Whether a connection to this endpoint is established, for any key."""
@@ -235,7 +228,6 @@ class Dialler:
             target.attempt.used_at = now
 
     def read_monitor(self, now: float) -> None:
-        """Apply the pending socket monitor events to the attempts."""
         for event in monitor_events(self.monitor, self._limits.batch * 4):
             if event.kind in (zmq.EVENT_CLOSED, zmq.EVENT_CONNECTED):
                 newer_attempts = self._connecting.pop(event.endpoint, 1) - 1
@@ -267,10 +259,7 @@ class Dialler:
             case zmq.EVENT_CONNECT_RETRIED if attempt.failed_at is not None:
                 self._fail(target, attempt, Reason.UNREACHABLE, now)
             case zmq.EVENT_DISCONNECTED if attempt.descriptor == event.value:
-                if attempt.answered_at is None:
-                    self._fail(target, attempt, Reason.CLOSED, now)
-                else:
-                    self._reconnect(target, attempt, now)
+                self._handle_lost_connection(target, attempt, now)
             case zmq.EVENT_HANDSHAKE_FAILED_AUTH if attempt.descriptor is not None:
                 self._fail(target, attempt, Reason.DENIED, now)
             case zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL if attempt.descriptor is not None:
@@ -300,15 +289,18 @@ class Dialler:
         elif attempt.answered_at is not None:
             self._events.append(ClosedIdle(target.curve, attempt.endpoint))
             self._disconnect(self._targets.pop(target.curve))
-        elif target.extend_timeout(attempt):
-            self._events.append(ConnectFailed(target.curve, attempt.endpoint, attempt.timeout_reason()))
         else:
-            self._fail(target, attempt, attempt.timeout_reason(), now)
+            keeps_waiting = target.extend_timeout(attempt)
+            if keeps_waiting:
+                self._events.append(ConnectFailed(target.curve, attempt.endpoint, attempt.timeout_reason()))
+            else:
+                self._fail(target, attempt, attempt.timeout_reason(), now)
 
     def _try_next(self, target: Target, now: float) -> None:
         self._connect(target, self._new_attempt(target.next_endpoint, target, now), now)
 
     def _new_attempt(self, endpoint: Endpoint, target: Target, now: float, is_redial: bool = False) -> Attempt:
+        # libzmq reserves the routing ids that begin with a zero byte.
         routing_id = b"\x01" + next(self._routing_ids).to_bytes(8, "big")
         timeout = target.connect_timeout(self._limits)
         return Attempt(
@@ -339,6 +331,12 @@ class Dialler:
         self._by_routing_id[attempt.routing_id] = self._by_address[attempt.address] = target
         with contextlib.suppress(zmq.ZMQError):
             self.socket.send_multipart([attempt.routing_id, *HELLO_FRAMES], zmq.NOBLOCK)
+
+    def _handle_lost_connection(self, target: Target, attempt: Attempt, now: float) -> None:
+        if target.established:
+            self._reconnect(target, attempt, now)
+        else:
+            self._fail(target, attempt, Reason.CLOSED, now)
 
     def _fail(self, target: Target, attempt: Attempt, reason: Reason, now: float) -> None:
         self._end_and_back_off(target, attempt, ConnectFailed(target.curve, attempt.endpoint, reason), now)

@@ -33,7 +33,6 @@ MAX_DATAGRAM_BYTES = _HEADER.size + _TAG_BYTES + MAX_HEARTBEATS * _ENTRY_BYTES
 
 @lru_cache(maxsize=1024)
 def mesh_hash(mesh: str) -> bytes:
-    """Identifies a mesh in a datagram."""
     return blake2b(mesh.encode(), digest_size=_MESH_HASH_BYTES).digest()
 
 

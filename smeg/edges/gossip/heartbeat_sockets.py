@@ -66,7 +66,6 @@ class HeartbeatSockets:
 
     @property
     def descriptor(self) -> int:
-        """Readable when datagrams have arrived."""
         return self._epoll.fileno()
 
     def set_polling_enabled(self, enabled: bool) -> None:

@@ -34,11 +34,9 @@ class Sender:
         self._rate_limiter = MemberRateLimiter(limits)
 
     def reaches(self, curve: bytes) -> bool:
-        """Whether there is a connection to this key."""
         return curve in self._inbound or self._dialler.routing_id(curve) is not None
 
     def use_inbound(self, curve: bytes, routing_id: bytes) -> None:
-        """Use this inbound connection for `curve` from now on."""
         if self._inbound.get(curve) == routing_id:
             return
         self._inbound[curve] = routing_id
@@ -47,12 +45,10 @@ class Sender:
             self._inbound.popitem(last=False)
 
     def drop_inbound(self, curve: bytes, routing_id: bytes) -> None:
-        """Stop using an inbound connection that has closed."""
         if self._inbound.get(curve) == routing_id:
             del self._inbound[curve]
 
     def use_inbound_if_none(self, curve: bytes, routing_id: bytes) -> None:
-        """Use this inbound connection for `curve`, unless there already is one."""
         if curve not in self._inbound:
             self.use_inbound(curve, routing_id)
 

@@ -54,7 +54,6 @@ class Attempt(Struct):
         return self.connected_at + min(seconds, limits.max_handshake)
 
     def timeout_reason(self) -> Reason:
-        """The reason to report if the attempt times out."""
         if self.failed_at is not None:
             return Reason.REFUSED
         if self.descriptor is None:
@@ -81,6 +80,11 @@ class Target(Struct):
     """The round-trip time of the last connection."""
     timeout_factor: int = 1
     """Inherited by the next attempt."""
+
+    @property
+    def established(self) -> Attempt | None:
+        """The current attempt, if its hello has been answered."""
+        return self.attempt if self.attempt is not None and self.attempt.answered_at is not None else None
 
     @property
     def next_endpoint(self) -> Endpoint:

@@ -11,7 +11,6 @@ import random
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterable
-from math import inf
 
 import zmq
 from msgspec import Struct
@@ -46,6 +45,8 @@ from smeg.schedule import Schedule
 
 _COMMAND_POLL_INTERVAL = 100
 """A busy libzmq socket delivers this many messages before it notices input on a previously idle connection."""
+_CLOSED_DESCRIPTOR = -1
+"""Stands for a connection that has closed. It matches no tracked connection."""
 BACKLOG_SECONDS = 1.0
 """Once the sockets have been non-empty for this long, arrival times are taken from TCP_INFO."""
 
@@ -66,8 +67,6 @@ class Inbound(Struct, frozen=True):
 
 
 class Batch(Struct, frozen=True):
-    """The result of one `receive`."""
-
     messages: tuple[Inbound, ...]
     events: tuple[Event, ...]
     more: bool
@@ -75,10 +74,12 @@ class Batch(Struct, frozen=True):
 
 
 class Transport:
-    """First `admit` the members. Then call `receive` when the descriptor is readable, and `act` after any change.
+    """Sends and receives gossip. First `admit` the members. Then call `receive` when the descriptor is readable, and
+    `act` after any change.
 
-    `curve` is this node's CURVE key. The constructor binds to `address` (an IP address or `*`) and `port`, or raises
-    `LocalError`. Port 0 picks a free one, stored in the attribute `port`. Times are monotonic seconds.
+    The constructor takes this node's secret CURVE key; any other `curve` is a remote node's public key. It binds to
+    `address` (an IP address or `*`) and `port`, or raises `LocalError`. Port 0 picks a free one, stored in the
+    attribute `port`. Times are monotonic seconds.
     """
 
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
@@ -93,7 +94,8 @@ class Transport:
         )
         self._now = 0.0
         """The time of the last `receive` or `act`."""
-        self._backlog_since = inf
+        self._backlog_since: float | None = None
+        """Since when every `receive` has left messages unread."""
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         try:
             copy_small_messages(self._context)
@@ -195,7 +197,6 @@ class Transport:
         self._mark_routers_for_check()
 
     def reaches(self, curve: bytes) -> bool:
-        """Whether there is a connection by which `send` can try to reach `curve`."""
         return self._sender.reaches(curve)
 
     def is_connected_to(self, endpoint: Endpoint) -> bool:
@@ -242,7 +243,10 @@ class Transport:
         if dialler.socket in ready:
             self._read_dialler(now, messages)
         has_more = self.pending()
-        self._backlog_since = min(self._backlog_since, now) if has_more else inf
+        if not has_more:
+            self._backlog_since = None
+        elif self._backlog_since is None or now < self._backlog_since:
+            self._backlog_since = now
         return Batch(tuple(messages), self._take_events(), has_more)
 
     def fair_queue_round(self) -> int:
@@ -286,6 +290,7 @@ class Transport:
         self._context.destroy(linger=0)
 
     def _mark_routers_for_check(self) -> None:
+        """Any call on a ZeroMQ socket may consume its edge-triggered wake-up, so the poller must look again."""
         self._poller.recheck(self._listener.socket, self._dialler.socket)
 
     def _take_events(self) -> tuple[Event, ...]:
@@ -336,14 +341,14 @@ class Transport:
                 self._deliver(curve, frames, head, messages, descriptor)
 
     def _inbound_descriptor(self, head: zmq.Frame, now: float) -> int:
-        """The descriptor of the inbound connection on which a message came; -1 if that connection has ended."""
+        """The descriptor of the inbound connection on which a message came, or `_CLOSED_DESCRIPTOR`."""
         connections, descriptor, address = self._listener.connections, int(head.get(zmq.SRCFD)), peer_address(head)
         if connections.is_from(descriptor, address):
             return descriptor
         # The connection may be newer than the last event that was read from the monitor.
         self._read_listener_monitor(now)
         self._poller.recheck(self._listener.monitor)
-        return descriptor if connections.is_from(descriptor, address) else -1
+        return descriptor if connections.is_from(descriptor, address) else _CLOSED_DESCRIPTOR
 
     def _read_dialler(self, now: float, messages: list[Inbound]) -> None:
         socket, dialler = self._dialler.socket, self._dialler
@@ -371,7 +376,7 @@ class Transport:
     def _deliver(self, curve: bytes, frames: Frames, head: zmq.Frame, messages: list[Inbound], descriptor: int) -> None:
         count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
-        if self._now > self._backlog_since + BACKLOG_SECONDS:
+        if self._backlog_since is not None and self._now > self._backlog_since + BACKLOG_SECONDS:
             idle_time = receive_idle_time(descriptor)
             arrived_at = self._backlog_since if idle_time is None else time.monotonic() - idle_time
             message = replace(message, arrived_at=min(self._now, arrived_at))

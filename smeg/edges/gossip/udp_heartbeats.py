@@ -90,6 +90,11 @@ class _Inbound(Struct):
     return_path: Origin | None = None
 
 
+class _Latest(Struct, frozen=True):
+    beat: bytes
+    submitted_at: float
+
+
 class _Outbound(Struct):
     """The state for sending datagrams to one member."""
 
@@ -100,8 +105,8 @@ class _Outbound(Struct):
     """The destination of each unacknowledged datagram, by counter."""
     destination: Destination | None = None
     """Set once the member has acknowledged a datagram."""
-    beats: dict[bytes, tuple[bytes, float]] = field(default_factory=dict)
-    """The newest heartbeat and the time of its `send` call, by mesh hash."""
+    beats: dict[bytes, _Latest] = field(default_factory=dict)
+    """By mesh hash."""
     sent_at: float = 0.0
     brief: bool = False
     """Whether the member supports brief datagrams."""
@@ -109,12 +114,13 @@ class _Outbound(Struct):
     repeats: int = 0
     """How many consecutive datagrams have carried `last_beats`."""
     lag: float = 0.0
-    """The largest lag that `last_beats` report, in seconds."""
+    """The largest lag (this node's processing delay) that `last_beats` report, in seconds."""
     loss_detector: LossDetector = field(default_factory=LossDetector)
 
 
 class HeartbeatChannel:
-    """One per daemon; not thread-safe. Times are monotonic seconds. `curve` is a member's public CURVE key."""
+    """Sends and receives a daemon's UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve` is a member's
+    public CURVE key."""
 
     def __init__(self) -> None:
         self._sockets = HeartbeatSockets()
@@ -127,7 +133,6 @@ class HeartbeatChannel:
 
     @property
     def descriptor(self) -> int:
-        """Readable when datagrams have arrived."""
         return self._sockets.descriptor
 
     def set_polling_enabled(self, enabled: bool) -> None:
@@ -200,13 +205,14 @@ class HeartbeatChannel:
             self._outbound[curve] = _Outbound(key_id, key)
             return
         outbound = self._outbound.get(curve)
-        if kind is PayloadKind.UDP_HEARTBEAT_SHORT:
+        if kind is PayloadKind.UDP_HEARTBEAT_SHORT:  # Announces support for brief datagrams.
             if outbound is not None:
                 outbound.brief = True
             return
         (counter,) = expect(items, 4)
         if outbound is not None and outbound.destination is None:
             outbound.destination = outbound.tried.get(int.from_bytes(counter, "big"))
+            # Skip the counters that are reserved for probing, whose datagrams the member would acknowledge.
             outbound.counter, outbound.repeats = MAX_ATTEMPTS, 0
 
     def send(
@@ -219,21 +225,20 @@ class HeartbeatChannel:
             return False
         hashed_mesh = mesh_hash(mesh)
         if outbound.destination is None:
-            if outbound.counter >= MAX_ATTEMPTS:
-                return False
-            for destination in list(candidates())[:MAX_ENDPOINTS]:
-                self._send(outbound, destination, [(hashed_mesh, beat)])
-                outbound.tried[outbound.counter] = destination
+            if outbound.counter < MAX_ATTEMPTS:
+                for destination in list(candidates())[:MAX_ENDPOINTS]:
+                    self._send(outbound, destination, [(hashed_mesh, beat)])
+                    outbound.tried[outbound.counter] = destination
             return False
         previous = outbound.beats.get(hashed_mesh)
-        outbound.beats[hashed_mesh] = beat, now
-        was_sent = previous is not None and previous[0] == beat and previous[1] <= outbound.sent_at
-        if was_sent and len(outbound.beats) > 1 and outbound.sent_at > now - PIGGYBACK_TIME:
+        outbound.beats[hashed_mesh] = _Latest(beat, now)
+        was_sent = previous is not None and previous.beat == beat and previous.submitted_at <= outbound.sent_at
+        was_piggybacked = was_sent and len(outbound.beats) > 1 and outbound.sent_at > now - PIGGYBACK_TIME
+        if was_piggybacked:
             return True
-        outbound.beats = {
-            each: (data, at) for each, (data, at) in outbound.beats.items() if at > now - 2 * HEARTBEAT_INTERVAL
-        }
-        beats = [(each, data) for each, (data, _) in outbound.beats.items()]
+        stale_at = now - 2 * HEARTBEAT_INTERVAL
+        outbound.beats = {each: latest for each, latest in outbound.beats.items() if latest.submitted_at > stale_at}
+        beats = [(each, latest.beat) for each, latest in outbound.beats.items()]
         self._send(outbound, outbound.destination, beats[-MAX_HEARTBEATS:])
         outbound.sent_at = now
         outbound.loss_detector.record_sent(outbound.lag, now)

@@ -1,7 +1,7 @@
 """Tunnels WireGuard over TCP where UDP is blocked, using the gossip connections.
 
 Each such member has a proxy: a UDP socket on 127.0.0.1 that the local WireGuard uses as the member's endpoint. Packets
-stay encrypted end to end. Those that the connection cannot take are dropped.
+stay encrypted end to end. Those that exceed the flow control window (`window.py`) are dropped.
 
 The *initiator* is the node that chose TCP. It keeps testing UDP, and closes the tunnel when UDP works again. The other
 node is the *responder*. WireGuard roams to the source of the latest packet, so a late packet could leave two responders
@@ -40,6 +40,7 @@ _HANDSHAKE_INITIATION = b"\x01\x00\x00\x00"
 _NOT_INITIATOR = b"n"
 """The flag in a responder's acknowledgements. Releases up to 1.4 neither send nor read it."""
 _SEQUENCE_NUMBER = struct.Struct(">I")
+_LENGTH_PREFIX_BYTES = 2
 
 Send = Callable[[str, NodeKey, bytes], bool]
 """Queues a payload on the connection to a member of a mesh. Returns False if it was dropped."""
@@ -107,9 +108,8 @@ class TunnelSockets:
         self._changed = True
 
     def stop(self, mesh: str) -> None:
-        """Close all proxies of a mesh."""
-        for proxy_key in [key for key in self._proxies if key[0] == mesh]:
-            self._close(proxy_key)
+        for key in [key for proxy_mesh, key in self._proxies if proxy_mesh == mesh]:
+            self._close((mesh, key))
         self._ports.pop(mesh, None)
         self._requesters.pop(mesh, None)
 
@@ -133,11 +133,8 @@ class TunnelSockets:
         """Handle a message of a member: packets for this host's WireGuard, or an acknowledgement. Raises
         `RemoteError` for anything else."""
         kind, items = unpack(payload)
-        if (
-            not items
-            or len(items[0]) != _SEQUENCE_NUMBER.size
-            or kind not in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK)
-        ):
+        has_number = bool(items) and len(items[0]) == _SEQUENCE_NUMBER.size
+        if not has_number or kind not in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK):
             raise RemoteError("wrong-parts", "the message holds neither WireGuard packets nor a report about them")
         number, *contents = items
         if kind is PayloadKind.TUNNEL_PACKETS_ACK:
@@ -251,7 +248,7 @@ def _read_packets(source: socket.socket) -> list[bytes]:
             continue
         if len(packet) < MAX_PACKET:
             packets.append(packet)
-            room -= len(packet) + 2
+            room -= _LENGTH_PREFIX_BYTES + len(packet)
         if room < 0:
             break
     return packets

@@ -125,7 +125,6 @@ class ZapHandler:
         self.inbox = successor
 
     def serve(self, now: float, limit: int) -> None:
-        """Answer at most `limit` requests that are waiting."""
         for _ in range(limit):
             message = self.inbox.take()
             if message is None:

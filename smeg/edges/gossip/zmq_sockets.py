@@ -23,7 +23,7 @@ INBOUND_KEEPALIVE_FACTOR = 1.25
 _READABLE = int(zmq.POLLIN)
 NO_WAIT = int(zmq.NOBLOCK)
 UNMEASURED_TIMEOUT = 15.0
-"""The TCP user timeout, in seconds, while the RTT is unknown."""
+"""The minimum TCP_USER_TIMEOUT, in seconds, until a connection's RTT has been measured."""
 HANDSHAKE_RTTS = 4
 """Round trips of the handshake after the TCP connect: two for the ZMTP greeting, two for CURVE."""
 _ZERO_COPY_RECV = 10
@@ -35,8 +35,8 @@ _FILES_PER_OUTBOUND = 2
 
 
 class Limits(Struct, frozen=True):
-    """Times are in seconds, queue lengths in messages per connection, and sizes in bytes. Each `_rate` (per second) and
-    `_burst` pair configures a token bucket."""
+    """The transport's limits. Times are in seconds, queue lengths in messages per connection, and sizes in bytes. Each
+    `_rate` (per second) and `_burst` pair configures a token bucket."""
 
     max_inbound: int = 4096
     """Inbound connections. Beyond this, even members must retry later."""
@@ -74,7 +74,7 @@ class Limits(Struct, frozen=True):
     max_silent_per_address: int = 256
     """Connections without a first message, per source address. Beyond this, the oldest is closed."""
     max_undelivered: int = 14 * 1024 * 1024
-    """Bytes that may arrive on one connection beyond those that were delivered and those that fit into its queue."""
+    """Bytes that libzmq may buffer for one connection on top of a full receive queue. Beyond this, it is closed."""
     min_handshake: float = 3.0
     """The minimum timeout of an outbound handshake (`handshake_timeout`)."""
     max_handshake: float = 30.0
@@ -95,14 +95,15 @@ class Limits(Struct, frozen=True):
     stable_after: float = 10.0
     """A connection that lasts this long resets the backoff."""
     idle_timeout: float = 300.0
-    """After this time, an unused outbound connection is closed, and an unreachable, unrequested key is dropped."""
+    """An outbound connection closes after this long without use. Retries also stop this long after the last `dial`."""
     accept_pause: float = 1.0
     """Time for which no connections are accepted after the file descriptors ran out."""
 
     def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
         """Seconds from an outbound TCP connect to the end of the handshake or, after that, to the hello's reply."""
         minimum = self.min_hello_reply_wait if handshake_done else self.min_handshake
-        return max(minimum, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS + handshake_done)))
+        round_trips = HANDSHAKE_RTTS + 1 if handshake_done else HANDSHAKE_RTTS
+        return max(minimum, min(self.max_handshake, rtt.time_for(round_trips)))
 
     def first_message_timeout(self, rtt: RoundTrip) -> float:
         """Seconds from accepting a connection to its first message."""
@@ -135,7 +136,7 @@ def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
 
 
 def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:
-    """A ROUTER with this node's CURVE key and all limits set, neither bound nor connected."""
+    """A ROUTER with this node's CURVE key and all limits set, neither bound nor connected. Reseeds libc's `rand`."""
     _seed_routing_ids()
     socket = context.socket(zmq.ROUTER)
     for option, value in (
@@ -217,8 +218,6 @@ class RouterInbox:
 
 
 class MonitorEvent(Struct, frozen=True):
-    """One event of a socket monitor."""
-
     kind: int
     value: int
     """A descriptor, an errno or a status, as `zmq_socket_monitor` says for the event."""
@@ -242,7 +241,6 @@ def open_monitor(
 
 
 def monitor_events(monitor: zmq.Socket[bytes], limit: int) -> Iterator[MonitorEvent]:
-    """The events that are waiting, at most `limit` of them."""
     for _ in range(limit):
         if not readable(monitor):
             return

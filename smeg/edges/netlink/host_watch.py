@@ -60,7 +60,6 @@ class _NetlinkWatch:
 
     @property
     def descriptors(self) -> tuple[int, ...]:
-        """The file descriptors that become readable when something has changed."""
         return tuple(sock.fileno() for sock in self._sockets)
 
     def take_changed(self) -> bool:

@@ -27,7 +27,7 @@ MAX_SILENCE = 120.0
 
 
 class PortMappings:
-    """Not thread-safe."""
+    """Keeps a set of ports mapped on the default router. Calls block. Not thread-safe."""
 
     def __init__(self, nonce: bytes, lease: int = LEASE) -> None:
         """`nonce`: 12 secret bytes for PCP. After a restart, the same nonce reclaims the same ports. `lease`: the
@@ -61,7 +61,6 @@ class PortMappings:
         return {port: lease.endpoint for port, lease in self._leases.items()}
 
     def seconds_until_check(self) -> float:
-        """In how many seconds to call `keep_open` again."""
         return max(MIN_CHECK_INTERVAL, min(CHECK_INTERVAL, self._renew_at - clock()))
 
     def close(self) -> None:
@@ -136,7 +135,8 @@ class PortMappings:
         the router refuses, and `LocalError` if it has no public address."""
         leases: dict[InternalPort, Lease] = {}
         for port in wanted:
-            lease = self._request(client, port, port[1])
+            _, number = port
+            lease = self._request(client, port, number)
             if lease is None:
                 return None
             if not is_public(lease.endpoint.host):
@@ -146,8 +146,9 @@ class PortMappings:
             leases[port] = lease
         external = {number: lease.endpoint.port for (_, number), lease in leases.items()}
         for port in set(optional) - leases.keys():
+            _, number = port
             with suppress(RemoteError):
-                lease = self._request(client, port, external.get(port[1], port[1]))
+                lease = self._request(client, port, external.get(number, number))
                 if lease is not None:
                     leases[port] = lease
         return leases
@@ -157,6 +158,7 @@ class PortMappings:
         current = self._leases.get(port)
         lease = client.open(port, current.endpoint.port if current is not None else external, self._lifetime)
         if lease is not None and lease.endpoint.port == 0:
-            message = f"the router answers that it forwards port 0 to {port[0]} port {port[1]}, but there is no port 0"
+            protocol, number = port
+            message = f"the router answers that it forwards port 0 to {protocol} port {number}, but there is no port 0"
             raise RemoteError("port-refused", message)
         return lease

@@ -75,7 +75,6 @@ class Epoch:
         self._last = now, epoch
 
     def take_restart_flag(self) -> bool:
-        """Whether the router has restarted since the last call."""
         restarted, self._restarted = self._restarted, False
         return restarted
 

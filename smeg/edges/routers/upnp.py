@@ -69,6 +69,7 @@ class Upnp:
         self._mapped: set[tuple[str, int]] = set()
         """The protocols and external ports that the router forwards to this host, as far as is known."""
         self._lost_mappings = False
+        """The lost flag: whether the router has dropped a mapping of this client, as after a restart."""
         self._deadline = 0.0
         """The monotonic time at which the current call of `open` or `close` has to end."""
 
@@ -78,9 +79,10 @@ class Upnp:
         if connected is None:
             return None
         service, external_address = connected
+        protocol, internal = port
         problem = "other hosts have them"
         with suppress(OSError):
-            alternatives = range(port[1], min(port[1] + MAX_PORTS_TRIED, 65536))
+            alternatives = range(internal, min(internal + MAX_PORTS_TRIED, 65536))
             for each in dict.fromkeys((external, *alternatives)):
                 try:
                     if self._query_port_usable(service, port, each):
@@ -89,17 +91,18 @@ class Upnp:
                     problem = str(error)
                     if error.code == _NOT_ALLOWED:
                         break
-            raise RemoteError("port-refused", f"the router opens no port for {port[0]} {port[1]}: {problem}")
+            raise RemoteError("port-refused", f"the router opens no port for {protocol} {internal}: {problem}")
         return None
 
     def close(self, port: InternalPort, external: int) -> bool:
-        self._mapped.discard((port[0], external))
+        protocol, _ = port
+        self._mapped.discard((protocol, external))
         if self._service is None:
             return False
         self._deadline = time.monotonic() + HTTP_TIMEOUT
         with suppress(OSError):
             with suppress(ServiceError):
-                self._service.call("DeletePortMapping", self._deadline, **_mapping_key(port[0], external))
+                self._service.call("DeletePortMapping", self._deadline, **_mapping_key(protocol, external))
             return True
         return False
 
@@ -113,9 +116,8 @@ class Upnp:
         self._service = None
         for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES)):
             with suppress(OSError, ServiceError, ValueError):
-                address = IPv4Address(
-                    service.call("GetExternalIPAddress", self._deadline).get("NewExternalIPAddress", "")
-                )
+                response = service.call("GetExternalIPAddress", self._deadline)
+                address = IPv4Address(response.get("NewExternalIPAddress", ""))
                 self._service = service
                 return service, str(address)
         return None
@@ -123,21 +125,23 @@ class Upnp:
     def _query_port_usable(self, service: Service, port: InternalPort, external: int) -> bool:
         """Whether an external port is unused or already mapped to `port`. Also sets the lost flag if the router no
         longer has a mapping that this client created."""
+        protocol, internal = port
         try:
-            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(port[0], external))
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(protocol, external))
         except ServiceError as error:
-            if error.code == _NO_SUCH_ENTRY and (port[0], external) in self._mapped:
+            if error.code == _NO_SUCH_ENTRY and (protocol, external) in self._mapped:
                 self._lost_mappings = True
             # Some routers lack this query. They refuse `AddPortMapping` instead if the port is taken.
             return True
-        own = own_address(self._router), str(port[1])
+        own = own_address(self._router), str(internal)
         return (entry.get("NewInternalClient"), entry.get("NewInternalPort")) == own
 
     def _add_mapping(self, service: Service, port: InternalPort, external: int, seconds: int) -> int:
         """Add a mapping. Returns its lifetime in seconds; 0 if it does not expire."""
+        protocol, internal = port
         mapping: dict[str, object] = {
-            **_mapping_key(port[0], external),
-            "NewInternalPort": port[1],
+            **_mapping_key(protocol, external),
+            "NewInternalPort": internal,
             "NewInternalClient": own_address(self._router),
             "NewEnabled": 1,
             "NewPortMappingDescription": "smegmesh",
@@ -148,9 +152,9 @@ class Upnp:
             # Some routers support only permanent mappings, and not all of them return the specific error code.
             service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=0)
             seconds = 0
-        self._mapped.add((port[0], external))
+        self._mapped.add((protocol, external))
         with suppress(ServiceError, ValueError):
-            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(port[0], external))
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(protocol, external))
             if 0 <= (granted := int(entry.get("NewLeaseDuration", seconds))) <= _MAX_LEASE:
                 return granted
         return seconds
@@ -194,9 +198,8 @@ def find_services(router: str, deadline: float) -> Iterator[Service]:
     with suppress(OSError, ValueError):
         for location in _discover_locations(router):
             _, description = _request(router, "GET", location, deadline)
-            base = next(
-                (each.text for each in description.iter() if _local_name(each) == "URLBase" and each.text), location
-            )
+            bases = (each.text for each in description.iter() if _local_name(each) == "URLBase" and each.text)
+            base = next(bases, location)
             for each in description.iter():
                 values = {_local_name(value): (value.text or "").strip() for value in each}
                 if values.get("serviceType", "").startswith(_SERVICE_TYPES) and "controlURL" in values:
@@ -204,7 +207,6 @@ def find_services(router: str, deadline: float) -> Iterator[Service]:
 
 
 def _discover_locations(router: str) -> list[str]:
-    """Discover the URLs of the router's description by SSDP."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.bind((own_address(router), 0))
         for _ in range(SEARCHES):
@@ -215,10 +217,10 @@ def _discover_locations(router: str) -> list[str]:
             with suppress(TimeoutError):
                 for _ in range(_MAX_SSDP_RESPONSES):
                     udp.settimeout(seconds_until(deadline))
-                    response, sender = udp.recvfrom(_MAX_BYTES)
+                    response, (sender, _) = udp.recvfrom(_MAX_BYTES)
                     lines = (line.partition(":") for line in response.decode("latin-1").splitlines())
                     found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
-                    if found and sender[0] == router:
+                    if found and sender == router:
                         return found
     return []
 
@@ -254,5 +256,4 @@ def _request(
 
 
 def _local_name(element: ElementTree.Element) -> str:
-    """The name of an element without its namespace."""
     return element.tag.rpartition("}")[2]

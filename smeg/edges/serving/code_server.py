@@ -54,8 +54,6 @@ _LEASE_SECONDS = 600
 
 
 class _Offer(msgspec.Struct):
-    """A request to serve `token` for `seconds`."""
-
     token: str
     seconds: float
 
@@ -83,9 +81,10 @@ def _source_prefix(peer: tuple[str, int] | None) -> bytes:
     """Identifies a remote host: its IPv4 address or IPv6 /64."""
     if peer is None:
         return b""
-    address = IPv6Address(peer[0].partition("%")[0]) if ":" in peer[0] else None
-    if address is None:
-        return peer[0].encode()
+    host, *_ = peer
+    if ":" not in host:
+        return host.encode()
+    address = IPv6Address(host.partition("%")[0])
     return address.packed if address.ipv4_mapped is not None else address.packed[:8]
 
 
@@ -124,13 +123,14 @@ class RouterPort:
 
 
 class CodeServer:
-    """Only `owner`, root and the processes in `group` may offer tokens."""
+    """Takes tokens from root, `owner` and the processes in `group`, and gives each to the client that knows its
+    code."""
 
     def __init__(self, owner: int, group: int | None) -> None:
         self._owner = owner
         self._group = group
         self._codes = ActiveCodes(os.urandom, time.time)
-        self._idle_connections = SilentConnections()
+        self._silent_connections = SilentConnections()
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None
         self._startup_deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
@@ -205,11 +205,11 @@ class CodeServer:
         await _close(writer)
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._idle_connections.add(writer)
+        self._silent_connections.add(writer)
         try:
             opening = await reader.readexactly(OPENING_BYTES)
         finally:
-            self._idle_connections.remove(writer)
+            self._silent_connections.remove(writer)
         number, message = read_opening(opening)
         code = self._codes.attempt(number, time.monotonic())
         if code is None:

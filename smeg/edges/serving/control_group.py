@@ -104,6 +104,7 @@ def let_group_enter(folder: Path, group: int) -> bool:
 
 
 def let_group_connect(control: Path, group: int) -> None:
+    """Admit a further group to a socket, by an ACL entry. On failure, that group simply gets no access."""
     _add_acl_entry(control, group, _WRITE)
 
 
@@ -123,7 +124,8 @@ def _add_acl_entry(path: Path, group: int, permissions: int) -> bool:
 
 
 def give_to_group(path: Path, group: int) -> None:
-    """Let a group connect to a socket of this process. Raises `LocalError` (`not-in-group`)."""
+    """Make `group` the owning group of a socket of this process, with `SOCKET_MODE`. Raises `LocalError`
+    (`not-in-group`)."""
     _set_group(path, group, SOCKET_MODE)
 
 

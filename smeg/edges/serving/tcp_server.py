@@ -46,10 +46,11 @@ class Connection(Struct):
 
 
 class TcpServer:
-    """Listens from construction until `close`. Port 0 picks a free one. Raises `OSError`.
+    """A base class. A subclass calls `_poll` whenever `descriptor` is readable, and parses `Connection.unread`.
 
-    A connection is closed when its timer reaches `timeout` seconds. Beyond `max_connections`, the one with the oldest
-    timer is closed. With `interface`, the socket is dual-stack, and bound to that interface.
+    It listens from construction (which raises `OSError`) until `close`. Port 0 picks a free one. With `interface`, the
+    socket is dual-stack, and bound to that interface. A connection is closed `timeout` seconds after it was accepted,
+    unless the subclass advances its `timer_started_at`. Beyond `max_connections`, the next to time out is closed.
     """
 
     def __init__(self, address: Address, port: int, max_connections: int, timeout: float, interface: str = "") -> None:
@@ -182,5 +183,4 @@ def family_of(address: Address) -> socket.AddressFamily:
 
 
 def source_address(host: str) -> Address:
-    """The address of a client, without its zone."""
     return ip_address(host.partition("%")[0])

@@ -21,7 +21,6 @@ class Account:
     environment: Mapping[str, str] = field(repr=False)
 
     def process_options(self) -> dict[str, Any]:
-        """The `subprocess` keyword arguments for running a command as this user."""
         if self.user.pw_uid == os.geteuid():
             return {"env": self.environment}
         groups = os.getgrouplist(self.user.pw_name, self.user.pw_gid)

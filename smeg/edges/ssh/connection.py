@@ -17,6 +17,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
+from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO
@@ -126,9 +127,10 @@ class Connection:
         assert self._master.stdout is not None
         banner = ""
         lines = iter(partial(self._master.stdout.readline, _MAX_BANNER_LINE_BYTES), b"")
-        for _, line in zip(range(_MAX_BANNER_LINES), lines, strict=False):
+        for line in islice(lines, _MAX_BANNER_LINES):
             before, mark, addresses = line.decode(errors="replace").partition(_OUTPUT_MARK)
             if mark:
+                # `SSH_CONNECTION` has the client's address and port, and then the server's.
                 self.accepted_at = _endpoint(addresses.split()[2:])
                 log = self._log.read(MAX_OUTPUT_BYTES)
                 if found := _AUTHENTICATED.search(log):
@@ -176,16 +178,19 @@ class Connection:
         paced = f"exec 3>&1; for block in $(seq {blocks}); do {receive}; done | ({script})"
         with file.open("rb") as content, self._session(["--", "host", _in_shell(paced)], b"", UPLOAD_SECONDS) as pipes:
             requests = (line for line in pipes.lines() if _OUTPUT_MARK in line)
-            for _ in zip(range(blocks), requests, strict=False):
+            for _ in islice(requests, blocks):
                 pipes.write(content.read(BLOCK_BYTES))
             status, text, errors = pipes.finish()
-        return self._raise_for_ssh_error(Output(status, text.rpartition(f"{_OUTPUT_MARK}\n")[2], errors))
+        _, _, after_last_mark = text.rpartition(f"{_OUTPUT_MARK}\n")
+        return self._check_ssh_status(Output(status, after_last_mark, errors))
 
     def _result(self, pipes: Pipes) -> Output:
         status, text, errors = pipes.finish()
-        return self._raise_for_ssh_error(Output(status, text.partition(f"{_OUTPUT_MARK}\n")[2], errors))
+        _, _, after_mark = text.partition(f"{_OUTPUT_MARK}\n")
+        return self._check_ssh_status(Output(status, after_mark, errors))
 
-    def _raise_for_ssh_error(self, output: Output) -> Output:
+    def _check_ssh_status(self, output: Output) -> Output:
+        """Returns `output`, or raises `LocalError` if ssh itself failed rather than the remote command."""
         if output.status == _SSH_FAILED and _SESSION_REFUSED in output.errors:
             message = "its sshd refuses a second session on one connection, as it does with `MaxSessions 1`"
             hint = "on that machine: set `MaxSessions` to 2 or more in /etc/ssh/sshd_config, and reload sshd"

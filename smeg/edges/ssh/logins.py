@@ -1,6 +1,6 @@
 """Saves the ssh login details of each member, and reuses them to log in at the member's mesh address.
 
-Each member has a file `~/.ssh/smegmesh/NODE-ID` in the home of the user who ran ssh, in `allowed_hosts` format:
+Each member has a file `~/.ssh/smegmesh/NODE-ID` in the home of the user who ran ssh, in `known_hosts` format:
 
     # admin@web.example.org port 22
     # user admin
@@ -52,8 +52,6 @@ _MESH_OPTIONS = (
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """The details of a successful login."""
-
     account: Account
     destination: str
     options: tuple[str, ...]
@@ -98,10 +96,11 @@ def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text
     """The port on which the mesh address presents the verified host key, and that key. Raises `LocalError`."""
     if login.fingerprint is None:
         raise LocalError("ssh-failed", "ssh does not say which host key it has verified")
-    ports = list(dict.fromkeys([login.accepted_port or dialled_port, dialled_port]))
+    likeliest = login.accepted_port or dialled_port
+    ports = list(dict.fromkeys([likeliest, dialled_port]))
     saved = _FIRST_LINE.match(saved_text)
-    if saved and int(saved["port"]) == ports[0] and (key := _host_keys(saved_text).get(login.fingerprint)):
-        return ports[0], key
+    if saved and int(saved["port"]) == likeliest and (key := _host_keys(saved_text).get(login.fingerprint)):
+        return likeliest, key
     shows_other_keys = False
     for port in ports:
         scan = ["ssh-keyscan", "-t", "ed25519,ecdsa,rsa", "-T", str(_CONNECT_SECONDS), "-p", str(port), str(address)]
@@ -118,7 +117,7 @@ def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text
 
 
 def _host_keys(known_hosts: str) -> dict[str, str]:
-    """The keys in `allowed_hosts` text, by OpenSSH's SHA256 fingerprint."""
+    """The keys in `known_hosts` text, by OpenSSH's SHA256 fingerprint."""
     keys = {}
     for key in _HOST_KEY.findall(known_hosts):
         with suppress(ValueError):
@@ -166,8 +165,9 @@ def log_in_to_member(
             raise LocalError("file-failed", message, "delete the file, and give --user")
         rest = text[first_line.end() :]
         saved = [Setting("port", first_line["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
+        has_saved_key = bool(_SETTING.sub("", rest).strip())
         # The user has typed the destination, so it may select a section of ~/.ssh/config.
-        return connect(account, first_line["destination"], [*given, *saved], bool(_SETTING.sub("", rest).strip()))
+        return connect(account, first_line["destination"], [*given, *saved], has_saved_key)
     return first_accepted(accounts, connect_unsaved)
 
 

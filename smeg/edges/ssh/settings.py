@@ -95,7 +95,7 @@ def member_settings(account: Account, names: MeshNames) -> list[Setting]:
 
 
 def knows_host_key(account: Account, destination: Destination, options: Sequence[str]) -> bool:
-    """Whether a `allowed_hosts` file has a key for the destination. Raises `LocalError`."""
+    """Whether a `known_hosts` file has a key for the destination. Raises `LocalError`."""
     values = dict(_effective_config(account, destination, options))
     host = values["hostname"] if values["port"] == "22" else f"[{values['hostname']}]:{values['port']}"
     # ssh separates the files by spaces, and does not quote them.

@@ -64,7 +64,7 @@ def local_addresses() -> tuple[str, ...]:
 def _publishable(
     listed: Sequence[HostAddress[Address]], source: IPv4Address | IPv6Address | None
 ) -> list[IPv4Address | IPv6Address]:
-    """`source` is the source address of packets to the internet."""
+    """`local_addresses` for one family. `source` is the source address of packets to the internet."""
     routable = [each for each in listed if each.is_routable and not each.in_mesh]
     external = [each for each in routable if not is_internal(each.interface)]
     preferred: list[IPv4Address | IPv6Address] = [each.address for each in external]
@@ -99,7 +99,8 @@ def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
     if found and not is_unresponsive:
         return found
     egresses = _exit_egresses()
-    if not egresses or (is_answered and any(egresses)):
+    uses_exit, is_exit_blocked = bool(egresses), not any(egresses)
+    if not uses_exit or (is_answered and not is_exit_blocked):
         return found
     return tuple(dict.fromkeys((*_resolve_directly(host, bypass_cache=True), *found)))
 
@@ -115,7 +116,7 @@ def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
 
 
 def _exit_egresses() -> list[Egress | None]:
-    """The egress of internet traffic for each IP version that is diverted to an exit node; None if it is blocked."""
+    """The egress of internet traffic for each IP version that is routed to an exit node; None if it is blocked."""
     with suppress(OSError):
         egresses = [(egress_for(address, EXIT_MARK), egress_for(address, DIRECT_MARK)) for address in ANY_DNS_SERVER]
         return [egress for egress, direct in egresses if egress != direct]
@@ -210,8 +211,10 @@ def may_be_overlay(host: str) -> bool:
     route, whose process may forward them into a mesh. False for a host name, and True if the route lookup fails."""
     try:
         egress = egress_for(ip_address(host), DIRECT_MARK)
-        if egress is None or egress.in_mesh or not is_tun_or_tap(egress.interface):
-            return egress is not None and egress.in_mesh
+        if egress is None:
+            return False
+        if egress.in_mesh or not is_tun_or_tap(egress.interface):
+            return egress.in_mesh
         defaults = (egress_for(ip_address(remote), DIRECT_MARK) for remote in _ANY_INTERNET_HOST.values())
         return all(default is None or default.interface != egress.interface for default in defaults)
     except ValueError:

@@ -4,7 +4,7 @@
 2. For each IP version, a query for `localhost` and a TCP connection go to port 53 of `ANY_DNS_SERVER`. The exit node's
    daemon intercepts both, and responds with its node id. Release 1.2 instead forwards them to its own DNS server, if it
    has one for that IP version.
-3. If another VPN's policy routing diverts this host's DNS servers from the exit node, those servers must respond.
+3. If another VPN's policy routing sends this host's DNS queries past the exit node, its DNS servers must respond.
 4. A PTR query for 127.0.0.1, which every DNS server can answer (RFC 6303), tests the exit node's upstream servers.
 
 Sockets for the exit node are bound to the mesh interface, so nothing leaks to the local network.
@@ -58,7 +58,7 @@ class _Target(Struct, frozen=True):
 
 
 class ExitProbe:
-    """`versions` are the IP versions to test, and `exits` the ids of the exit nodes that may respond."""
+    """One test of the IP `versions`. `exits` are the ids of the exit nodes that may respond."""
 
     def __init__(self, versions: Collection[int], exits: Collection[str]) -> None:
         self._addresses = [address for address in ANY_DNS_SERVER if address.version in versions]

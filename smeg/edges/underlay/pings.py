@@ -22,6 +22,7 @@ _ECHO_REQUEST = 128
 _ECHO_REPLY = 129
 _HEADER = struct.Struct("!BBHHH")
 """Type, code, checksum, identifier, sequence. The kernel fills in the checksum."""
+_IDENTIFIER = slice(4, 6)
 _BODY = struct.Struct("!Qd")
 """The number of the request, and when it was sent, in seconds since 1970."""
 _IPV6_HEADER_BYTES = 40
@@ -115,22 +116,22 @@ class Pings:
     def take_replies(self) -> list[tuple[IPv6Address, int, float]]:
         """Read the waiting replies, as (sender, request number, RTT in seconds)."""
         replies: list[tuple[IPv6Address, int, float]] = []
-        for _ in range(_MAX_REPLIES if self._socket is not None else 0):
+        if (sock := self._socket) is None:
+            return replies
+        for _ in range(_MAX_REPLIES):
             try:
-                packet, ancillary, _, address = self._ensure_open().recvmsg(
-                    _MAX_PACKET, socket.CMSG_SPACE(_TIMESPEC.size)
-                )
+                packet, ancillary, _, (sender, *_) = sock.recvmsg(_MAX_PACKET, socket.CMSG_SPACE(_TIMESPEC.size))
             except BlockingIOError:
                 break
             except OSError:
                 self.close()
                 break
-            if len(packet) < _HEADER.size + _BODY.size or _HEADER.unpack_from(packet)[3] != ECHO_ID:
+            if len(packet) < _HEADER.size + _BODY.size or int.from_bytes(packet[_IDENTIFIER]) != ECHO_ID:
                 continue
             number, sent_at = _BODY.unpack_from(packet, _HEADER.size)
             # If the clock was set back meanwhile, the difference is negative.
             round_trip = max(0.0, _arrived_at(ancillary) - sent_at)
-            replies.append((IPv6Address(address[0].partition("%")[0]), number, round_trip))
+            replies.append((IPv6Address(sender.partition("%")[0]), number, round_trip))
         return replies
 
     def close(self) -> None:

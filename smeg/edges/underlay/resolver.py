@@ -6,6 +6,7 @@ published it. Expired entries are refreshed on use, and served stale until a loo
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from collections import OrderedDict
@@ -29,12 +30,14 @@ ROUTE_CACHE_TIME = 30.0
 """Seconds for which the result of a route lookup is kept, and the list of this host's own links."""
 MAX_CACHED = 4096
 """Entries in each of the name and route caches."""
+_EXPIRED = -math.inf
+"""The timestamp of a cache entry that must be refreshed on its next use."""
 _ANY_IPV4_HOST = Endpoint("192.0.2.1", 9)
 """A documentation address (RFC 5737), used only to look up whether there is an IPv4 default route."""
 
 
 class Resolver:
-    """Times are monotonic seconds. Only one thread may call the methods."""
+    """Caches name and route lookups. Times are monotonic seconds. Only one thread may call the methods."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -46,7 +49,7 @@ class Resolver:
         self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
         self._notify: Callable[[], None] = lambda: None
         self._networks = LocalNetworks(frozenset(), ())
-        self._networks_read_at = -ROUTE_CACHE_TIME
+        self._networks_read_at = _EXPIRED
         self._pool: ThreadPoolExecutor | None = None
         self._closed = False
 
@@ -66,7 +69,6 @@ class Resolver:
         )
 
     def is_own(self, host: str, now: float) -> bool:
-        """Whether this is an address of this host."""
         return self._local_networks(now).is_own(host)
 
     def _local_networks(self, now: float) -> LocalNetworks:
@@ -76,17 +78,14 @@ class Resolver:
         return self._networks
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
-        """The endpoints of this host with this UDP port."""
         return tuple(Endpoint(host, port) for host in sorted(read_local_networks().own))
 
     def network_changed(self) -> None:
         """Forget the routes and links of this host, and look each name up again when it is next needed."""
         self._route_cache.clear()
-        self._networks_read_at = -ROUTE_CACHE_TIME
+        self._networks_read_at = _EXPIRED
         with self._lock:
-            self._name_cache.update(
-                {host: (-CACHE_TIME, addresses) for host, (_, addresses) in self._name_cache.items()}
-            )
+            self._name_cache.update({host: (_EXPIRED, addresses) for host, (_, addresses) in self._name_cache.items()})
 
     def refresh(self, now: float) -> None:
         """Like `network_changed`, but the lookups begin at once."""
@@ -158,8 +157,9 @@ class Resolver:
             self._pool.shutdown(wait=False, cancel_futures=True)
 
     def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
+        """Returns what is cached, and starts a lookup if that is missing or expired."""
         with self._lock:
-            resolved_at, addresses = self._name_cache.get(host, (-CACHE_TIME, ()))
+            resolved_at, addresses = self._name_cache.get(host, (_EXPIRED, ()))
             stale = now - resolved_at > (CACHE_TIME if addresses else RETRY_AFTER)
             if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
                 self._pending.add(host)
@@ -178,14 +178,15 @@ class Resolver:
             self._name_cache[host] = (time.monotonic(), addresses or previous or ())
             self._pending.discard(host)
             while len(self._name_cache) > MAX_CACHED:
-                self._unresponsive.discard(self._name_cache.popitem(last=False)[0])
+                oldest, _ = self._name_cache.popitem(last=False)
+                self._unresponsive.discard(oldest)
         is_first_result = previous is None
         has_new_addresses = bool(addresses) and addresses != previous
         if (is_first_result or has_new_addresses) and not self._closed:
             self._notify()
 
     def _has_route(self, endpoint: Endpoint, now: float) -> bool:
-        checked_at, found = self._route_cache.get(endpoint, (-ROUTE_CACHE_TIME, False))
+        checked_at, found = self._route_cache.get(endpoint, (_EXPIRED, False))
         if now - checked_at >= ROUTE_CACHE_TIME:
             found = has_route(endpoint)
             self._route_cache[endpoint] = (now, found)

@@ -72,7 +72,8 @@ _TIMESPEC = struct.Struct("=qq")
 _PORT = struct.Struct(">H")
 _EMPTY = memoryview(b"")
 _PeerParts = dict[bytes, list[Attributes]]
-"""The attributes of each peer, by public key. A peer whose prefixes do not fit into one message has several parts."""
+"""The attributes of each peer, by public key. A peer whose prefixes do not fit into one message has several parts, of
+which only the first has more than the key and prefixes."""
 
 
 class KernelBackend(HostBackend):
@@ -139,7 +140,6 @@ class KernelBackend(HostBackend):
         self._netlink, self._family_id = None, 0
 
     def _get_device(self, name: str) -> tuple[Attributes, _PeerParts]:
-        """The attributes of the device, and those of its peers."""
         with translate_errors("read the WireGuard state", name):
             messages = self._request(_GET_DEVICE, DUMP, text_attribute(_NAME, name))
         device: Attributes = {}
@@ -194,8 +194,9 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
         case RemovePeer(key):
             yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_WGPEER_F_REMOVE_ME))))
         case SetPeer(peer, adds):
+            public_key = attribute(_PEER_KEY, peer.public_key)
             header = [
-                attribute(_PEER_KEY, peer.public_key),
+                public_key,
                 attribute(_FLAGS, U32.pack(0 if adds else _WGPEER_F_REPLACE_ALLOWEDIPS)),
                 attribute(_KEEPALIVE, U16.pack(peer.keepalive)),
                 attribute(_PRESHARED_KEY, (peer.preshared or NO_KEY).reveal()),
@@ -205,12 +206,12 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
             for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_PER_PART):
                 prefixes = peer.allowed_ips[start : start + PREFIXES_PER_PART]
                 yield nested(0, (*header, nested(_ALLOWED_IPS, map(_encode_allowed_ip, prefixes))))
-                header = header[:1]  # Further parts repeat only the public key.
+                header = [public_key]  # Further parts repeat only the key.
 
 
 def _encode_allowed_ip(prefix: IPv6Network) -> bytes:
     network = unmapped(prefix)
-    family = attribute(_FAMILY, U16.pack(AF_INET6 if network is prefix else AF_INET))
+    family = attribute(_FAMILY, U16.pack(AF_INET6 if network.version == 6 else AF_INET))
     address = attribute(_ADDRESS, network.network_address.packed)
     return nested(0, (family, address, attribute(_PREFIX_LENGTH, bytes((network.prefixlen,)))))
 
@@ -245,9 +246,10 @@ def _decode_endpoint(address: memoryview | None) -> Endpoint | None:
 
 def _decode_peer(key: bytes, parts: list[Attributes]) -> WgPeer:
     prefixes = [_decode_allowed_ip(each) for part in parts for _, each in attributes(part.get(_ALLOWED_IPS, _EMPTY))]
-    keepalive = number_in(parts[0], _KEEPALIVE)
-    preshared = decode_preshared_key(bytes(parts[0].get(_PRESHARED_KEY, b"")))
-    return WgPeer(key, tuple(sorted(prefixes)), _decode_endpoint(parts[0].get(_ENDPOINT)), keepalive, preshared)
+    first = parts[0]
+    endpoint, keepalive = _decode_endpoint(first.get(_ENDPOINT)), number_in(first, _KEEPALIVE)
+    preshared = decode_preshared_key(bytes(first.get(_PRESHARED_KEY, b"")))
+    return WgPeer(key, tuple(sorted(prefixes)), endpoint, keepalive, preshared)
 
 
 def _decode_allowed_ip(allowed: memoryview) -> IPv6Network:

@@ -1,7 +1,8 @@
 """Sends and receives on WireGuard's own UDP port through raw sockets, for relaying and for path probes.
 
 A raw socket gets a copy of each arriving packet. A classic BPF filter keeps only handshakes, probes, and the data
-packets of sessions that this host relays. WireGuard drops those that are not meant for it. Needs CAP_NET_RAW.
+packets of sessions (receiver indices) that this host relays. WireGuard drops those that are not meant for it. Needs
+CAP_NET_RAW.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ _NEXT_PACKET_IN_BATCH = re.compile(
 below 2**40, or a final handshake packet. Starting with the literal zeros makes the search fast."""
 _UDP_HEADER = struct.Struct(">HHHH")
 """The UDP header: source port, destination port, length, checksum."""
+_CHECKSUM_OFFSET = 6
 _SOL_RAW = 255
 _IPV6_CHECKSUM = 7
 _PACKET_INFO_BYTES = socket.CMSG_SPACE(20)
@@ -56,7 +58,7 @@ _ACCEPT = (0x06, 0, 0, 0x40000)
 
 
 class WireGuardPort:
-    """Implements and is documented by `smeg/relaying/port.py`. `opened` is False if raw sockets are not permitted."""
+    """Implements the protocol in `smeg/relaying/port.py`. `is_usable` is False if raw sockets are not permitted."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -77,7 +79,7 @@ class WireGuardPort:
         raw = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_UDP)
         try:
             if family == socket.AF_INET6:
-                raw.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, 6)
+                raw.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, _CHECKSUM_OFFSET)
                 raw.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
             # The same firewall mark as on WireGuard's own packets keeps them out of tunnels.
@@ -135,7 +137,7 @@ class WireGuardPort:
         header = _UDP_HEADER.pack(self._port, to.port, _UDP_HEADER.size + len(payload), 0)
         addresses, info = _send_parameters(to.host, to.port, local, int(time.monotonic()))
         if family == socket.AF_INET:
-            header = header[:6] + _checksum(addresses, header + payload)
+            header = header[:_CHECKSUM_OFFSET] + _checksum(addresses, header + payload)
         with suppress(OSError):
             self._sockets[family].sendmsg((header, payload), info, 0, (to.host, 0))
 
@@ -149,11 +151,13 @@ class WireGuardPort:
 def _receive_datagram(raw: socket.socket, family: int) -> tuple[str, bytes, bytes]:
     """The source address, the destination address and the UDP datagram of the next packet. Raises `OSError`."""
     if family == socket.AF_INET:
-        packet, source = raw.recvfrom(65535)
-        return source[0], packet[16:20], packet[(packet[0] & 15) * 4 :]
+        packet, (source, _) = raw.recvfrom(65535)
+        header_bytes, destination = (packet[0] & 0x0F) * 4, packet[16:20]
+        return source, destination, packet[header_bytes:]
     # IPv6 packets come without their IP header.
-    datagram, info, _, source = raw.recvmsg(65535, _PACKET_INFO_BYTES)
-    return source[0], info[0][2][:16], datagram
+    datagram, ancillary, _, (source, *_) = raw.recvmsg(65535, _PACKET_INFO_BYTES)
+    _, _, packet_info = ancillary[0]
+    return source, packet_info[:16], datagram
 
 
 @lru_cache(maxsize=1024)

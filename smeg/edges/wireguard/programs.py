@@ -1,4 +1,7 @@
-"""Finds the installed wireguard-go executables, and chooses the newest, because old versions are slow."""
+"""Finds the installed wireguard-go executables, and chooses the newest, because old versions are slow.
+
+It also defines the paths and the stop timeout that the daemon and its root helper share for these processes.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +18,7 @@ from smeg.edges.system.daemon_user import User
 SOCKET_FOLDER = Path("/var/run/wireguard")
 TUN = "/dev/net/tun"
 STOP_SECONDS = 3.0
+"""The time between SIGTERM and SIGKILL."""
 DEFAULT_NAME = "wireguard-go"
 NAMES = (DEFAULT_NAME, "wireguard")
 """The name in packages, and the name that `go install` gives it."""
@@ -49,6 +53,7 @@ def choose_program(program: str) -> str:
 
 
 def installed_programs() -> list[str]:
+    """The paths in search order. Runs `--version` on each `wireguard`, because that may be an unrelated tool."""
     path = os.pathsep.join([BUNDLED_FOLDER, os.environ.get("PATH", os.defpath), *EXTRA_FOLDERS])
     candidates = [
         str(Path(directory, name))
@@ -61,7 +66,6 @@ def installed_programs() -> list[str]:
         if shutil.which(candidate):
             # A symbolic link such as /bin may lead to the same executable twice.
             by_real_path.setdefault(os.path.realpath(candidate), candidate)
-    # An unrelated executable may also be named "wireguard".
     return [
         candidate
         for candidate in by_real_path.values()

@@ -28,7 +28,7 @@ from smeg.relaying.local_addresses import DEFAULT_SOURCE
 from smeg.relaying.table import MIN_DATA_BYTES, Flow
 
 MIXED_MILLISECONDS = 500
-"""How long a sender stays in the set `mixed4` or `mixed6`."""
+"""How long a sender's offload stays suspended (the sets `mixed4` and `mixed6`)."""
 _UDP_HEADER_BYTES = 8
 _IP_HEADER_BYTES = {4: 20, 6: 40}
 _LONGEST_DATAGRAM_BYTES = 65535
@@ -52,8 +52,6 @@ class Route(Struct, frozen=True):
 
 
 class Ruleset(Struct, frozen=True):
-    """The contents of the table."""
-
     links: Mapping[Link, bool]
     """The ingress links, and whether each uses GRO."""
     chains: Mapping[str, tuple[str, ...]]
@@ -61,7 +59,7 @@ class Ruleset(Struct, frozen=True):
     elements: Mapping[tuple[str, str], str]
     """The target chain, by map name and key."""
     by_sender: bool = False
-    """Whether map keys omit the session (`for_old_nft`)."""
+    """Whether map keys omit the receiver index (`for_old_nft`)."""
 
 
 EMPTY_RULESET = Ruleset({}, {}, {})
@@ -94,16 +92,17 @@ def _receiver_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]
 
 def _bulk_flow_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, ...]:
     """The rules for one sender's bulk `flows`, which share a receiver and a packet size. `accept` skips the offload."""
-    size, version = flows[0].packet_bytes, _ip_version(flows[0].source)
-    sender, mixed = f"{_IP_KEYWORD[version]} saddr . udp sport", f"@mixed{version}"
+    first = flows[0]
+    size, version = first.packet_bytes, _ip_version(first.source)
+    sender, suspended = f"{_IP_KEYWORD[version]} saddr . udp sport", f"@mixed{version}"
     other_receiver = " ".join(sorted(f"@th,96,32 != {_receiver_index(flow)}" for flow in flows))
     multiples = range(_UDP_HEADER_BYTES + size, _LONGEST_DATAGRAM_BYTES + 1, size)
     return (
-        f"udp length < {multiples[0]} accept",
-        f"{other_receiver} update {mixed} {{ {sender} }}",
+        f"udp length < {multiples.start} accept",
+        f"{other_receiver} update {suspended} {{ {sender} }}",
         f"{other_receiver} accept",
         f"udp length != {{ {', '.join(map(str, multiples))} }} accept",
-        f"{sender} != {mixed} {_forward_rule(port, flows[0].to, route)}",
+        f"{sender} != {suspended} {_forward_rule(port, first.to, route)}",
     )
 
 
@@ -124,9 +123,9 @@ def for_old_nft(ruleset: Ruleset) -> Ruleset:
         if not name.startswith("flows"):
             elements[name, key] = target
             continue
-        host, port, session = key.split(" . ")
+        host, port, index = key.split(" . ")
         chain = elements[name, f"{host} . {port}"] = _chain_name("sender", Endpoint(host, int(port)))
-        senders.setdefault(chain, []).append(f'@th,96,32 {session} goto {target} comment "for {key} : goto {target}"')
+        senders.setdefault(chain, []).append(f'@th,96,32 {index} goto {target} comment "for {key} : goto {target}"')
     chains = {**ruleset.chains, **{chain: tuple(rules) for chain, rules in senders.items()}}
     return Ruleset(ruleset.links, chains, elements, by_sender=True)
 
@@ -138,11 +137,11 @@ def listed_flows(listing: str) -> frozenset[Flow]:
     return frozenset(
         Flow(
             Endpoint(host, int(port)),
-            int.from_bytes(int(session, 16).to_bytes(4, "big"), "little"),
+            int.from_bytes(int(index, 16).to_bytes(4, "big"), "little"),
             Endpoint(to.replace("_", ":"), int(to_port)),
             local=sources.get(f"to-{to}-{to_port}", DEFAULT_SOURCE),
         )
-        for host, port, session, to, to_port in _ELEMENT.findall(listing)
+        for host, port, index, to, to_port in _ELEMENT.findall(listing)
     )
 
 
@@ -196,16 +195,20 @@ def changes_text(table: str, written: Ruleset, wanted: Ruleset) -> str:
             lines += [f"add chain netdev {table} {chain}", f"flush chain netdev {table} {chain}"]
             lines += [f"add rule netdev {table} {chain} {rule}" for rule in rules]
     lines += _element_commands("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in added.items()))
-    for (name, key), chain in wanted.elements.items():
-        if name.startswith("transfers") and written.chains.get(chain) not in (None, wanted.chains[chain]):
-            # The changed bulk flow's own packets have put its sender into the set `mixed`. Add before deleting, because
-            # deleting a missing element fails.
-            mixed = name.replace("transfers", "mixed")
-            lines += [f"{command} element netdev {table} {mixed} {{ {key} }}" for command in ("add", "delete")]
+    lines += _resume_offload_commands(table, written, wanted)
     lines += [
         f"delete chain netdev {table} {each}" for each in reversed([*written.chains]) if each not in wanted.chains
     ]
     return "".join(f"{line}\n" for line in lines)
+
+
+def _resume_offload_commands(table: str, written: Ruleset, wanted: Ruleset) -> Iterator[str]:
+    """Commands that resume the offload for senders whose bulk flow has changed, because the new flow's own packets have
+    suspended it. Each sender is added to its set first, because deleting a missing element fails."""
+    for (name, sender), chain in wanted.elements.items():
+        if name.startswith("transfers") and written.chains.get(chain) not in (None, wanted.chains[chain]):
+            suspended = name.replace("transfers", "mixed")
+            yield from (f"{command} element netdev {table} {suspended} {{ {sender} }}" for command in ("add", "delete"))
 
 
 def _element_commands(command: str, table: str, elements: Iterable[tuple[str, str]]) -> Iterator[str]:

@@ -41,8 +41,6 @@ _UNICAST = rtnl.rt_type["unicast"]
 
 
 class Link(Struct, frozen=True):
-    """An interface as the kernel lists it."""
-
     index: int
     name: str
     kind: str

@@ -58,14 +58,13 @@ class _PeerFields(Struct):
     endpoint: Endpoint | None = None
     keepalive: int = 0
     preshared: Secret | None = None
-    handshake: int = 0
-    """In nanoseconds since 1970; 0 if there was none."""
+    handshake_ns: int = 0
+    """Unix time; 0 if there was none."""
     received: int = 0
     sent: int = 0
 
 
 def render_key(private_key: Secret) -> bytes:
-    """A `set` of the device's private key."""
     return f"set=1\nprivate_key={private_key.reveal().hex()}\n\n".encode()
 
 
@@ -75,12 +74,10 @@ def render_port(listen_port: int) -> bytes:
 
 
 def render_mark(fwmark: int) -> bytes:
-    """A `set` of the firewall mark of outgoing packets."""
     return f"set=1\nfwmark={fwmark}\n\n".encode()
 
 
 def render_peers(operations: Iterable[SetPeer | RemovePeer]) -> bytes:
-    """One `set` for any number of peers, in order."""
     lines = ["set=1"]
     for operation in operations:
         match operation:
@@ -124,6 +121,7 @@ class DeviceReader:
     def read(self, response: bytes, now: float) -> UapiDevice:
         """See `parse_get`."""
         with _translate_parse_errors():
+            # With a leading newline, the first line splits off like any other.
             body, _, last = f"\n{response.decode('ascii')}".rstrip("\n").rpartition("\n")
             number = _parse_errno(last)
         if number:
@@ -153,7 +151,8 @@ class UapiSocket:
 
     def get(self) -> bytes:
         """The raw response to a `get`. Raises `LocalError`: `device-gone`, `device-failed`, `no-permission`."""
-        return self._request(_GET)[0]
+        response, _ = self._request(_GET)
+        return response
 
     def identify(self) -> tuple[bytes, int]:
         """The raw response to a `get`, and the PID of the listening process (SO_PEERCRED)."""
@@ -161,7 +160,8 @@ class UapiSocket:
 
     def set(self, request: bytes) -> int:
         """Send a `set`. Returns the errno (0 or positive) of the response."""
-        return parse_status(self._request(request)[0])
+        response, _ = self._request(request)
+        return parse_status(response)
 
     def is_listening(self) -> bool:
         """Whether a process listens on the socket. The file alone proves nothing: a killed process leaves it behind."""
@@ -185,6 +185,7 @@ class UapiSocket:
         return connect_to(self.path, self._timeout)
 
     def _request(self, request: bytes) -> tuple[bytes, int]:
+        """Returns the response, and the PID of the listening process."""
         deadline = monotonic() + self._timeout
         try:
             with self._connect() as connection:
@@ -307,9 +308,9 @@ def _apply_peer_line(fields: _PeerFields, key: str, value: str) -> None:
         case "preshared_key":
             fields.preshared = decode_preshared_key(_parse_key(value))
         case "last_handshake_time_sec":
-            fields.handshake += _parse_number(value, 1 << 40) * 1_000_000_000
+            fields.handshake_ns += _parse_number(value, 1 << 40) * 1_000_000_000
         case "last_handshake_time_nsec":
-            fields.handshake += _parse_number(value, 999_999_999)
+            fields.handshake_ns += _parse_number(value, 999_999_999)
         case "rx_bytes":
             fields.received = _parse_number(value, (1 << 64) - 1)
         case "tx_bytes":
@@ -336,5 +337,5 @@ def _build_peer(key: bytes, fields: _PeerFields) -> WgPeer:
 
 
 def _build_stats(fields: _PeerFields, now: float) -> PeerStats:
-    age = max(now - fields.handshake / 1e9, 0.0) if fields.handshake else None
+    age = max(now - fields.handshake_ns / 1e9, 0.0) if fields.handshake_ns else None
     return PeerStats(fields.endpoint, age, fields.received, fields.sent)

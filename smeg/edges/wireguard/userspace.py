@@ -175,13 +175,13 @@ class UserspaceBackend(HostBackend):
         if listen_port not in (0, bound):
             self._set_port(listen_port, bound)
 
-    def _set_port(self, wanted: int, before: int) -> None:
+    def _set_port(self, wanted: int, previous: int) -> None:
         spec, socket = self._require_open().spec, self._uapi()
         error_number = socket.set(render_port(wanted))
         if error_number == 0:
             return
         # The process has closed the old port already, so open it again.
-        socket.set(render_port(before))
+        socket.set(render_port(previous))
         if error_number == errno.EADDRINUSE:
             raise port_in_use(spec.name, wanted)
         raise error_for_errno(error_number, "set the port", spec.name)
