@@ -46,10 +46,9 @@ class PortMappingActor(Actor):
         self._thread = ThreadPoolExecutor(1, "port-mapping")
         self._announcements = listen_for_announcements()
         self._gossip: InternalPort | None = None
-        self._tunnels: dict[str, InternalPort] = {}
-        """The UDP ports of the tunnels, by mesh."""
+        self._port_by_mesh: dict[str, InternalPort] = {}
         self._request_at = inf
-        self._is_waiting = False
+        self._is_busy = False
         self._backoff = Backoff(None, FIRST_RETRY, LONGEST_RETRY, inf)
         self._problem: Problem | None = None
         """The first failure since the last success."""
@@ -64,9 +63,9 @@ class PortMappingActor(Actor):
             case m.GossipReady():
                 self._gossip = ("TCP", message.port)
             case m.InterfaceReady():
-                self._tunnels[message.mesh] = ("UDP", message.listen_port)
+                self._port_by_mesh[message.mesh] = ("UDP", message.listen_port)
             case m.MeshStopped():
-                self._tunnels.pop(message.mesh, None)
+                self._port_by_mesh.pop(message.mesh, None)
             case m.Readable():
                 if self._announcements is None or not discard_waiting(self._announcements):
                     return []
@@ -81,7 +80,7 @@ class PortMappingActor(Actor):
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        if self._gossip is not None and self._tunnels and not self._is_waiting and schedule.is_due(self._request_at):
+        if self._gossip is not None and self._port_by_mesh and not self._is_busy and schedule.is_due(self._request_at):
             self._ask_router(self._gossip)
         return []
 
@@ -98,27 +97,29 @@ class PortMappingActor(Actor):
         self._thread.shutdown(wait=False)
 
     def _ask_router(self, gossip: InternalPort) -> None:
-        self._is_waiting = True
+        self._is_busy = True
         self._request_at = inf
         # UDP heartbeats use the number of the gossip port. That mapping is optional, because they fall back to TCP.
-        heartbeats = ("UDP", gossip[1])
-        call = self._thread.submit(self._mappings.keep_open, (gossip, *self._tunnels.values()), optional=(heartbeats,))
+        _, gossip_port = gossip
+        heartbeats = ("UDP", gossip_port)
+        required = (gossip, *self._port_by_mesh.values())
+        call = self._thread.submit(self._mappings.keep_open, required, optional=(heartbeats,))
         call.add_done_callback(lambda done: self.address.tell(RouterAnswered(done)))
 
     def _on_router_reply(self, answer: RouterAnswered, now: float) -> Iterable[Message]:
-        self._is_waiting = False
+        self._is_busy = False
         try:
             mapped = answer.call.result()
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
             self._problem = self._problem or error.problem
-            return [m.PortsMapped(mesh, None) for mesh in self._tunnels]
+            return [m.PortsMapped(mesh, None) for mesh in self._port_by_mesh]
         self._problem = None
         self._backoff.succeeded()
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
         # Skip the ports that were added while the request was running. The next request maps them.
         return [
             m.PortsMapped(mesh, (mapped[self._gossip], mapped[port]))
-            for mesh, port in self._tunnels.items()
+            for mesh, port in self._port_by_mesh.items()
             if self._gossip in mapped and port in mapped
         ]

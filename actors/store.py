@@ -56,7 +56,8 @@ class Disk(Protocol):
 
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None: ...
 
-    def set_aside(self) -> Path: ...
+    def set_aside(self) -> Path:
+        """Move the keys and meshes out of the way, so that the next daemon starts as a new node."""
 
     def take_backup(self) -> Path: ...
 
@@ -77,16 +78,13 @@ class Disk(Protocol):
 
 
 class _PendingWrite(Struct):
-    """The changes to the documents of one mesh that are not on disk yet."""
-
-    obsolete: set[bytes] = field(default_factory=set)
-    """Hashes of the documents to delete."""
+    obsolete_hashes: set[bytes] = field(default_factory=set)
     added: dict[bytes, bytes] = field(default_factory=dict)
-    """The documents to add afterwards, by hash."""
+    """The documents to add after the obsolete ones are deleted, by hash."""
     manifest: Manifest | None = None
 
     def merge(self, learned: m.DocumentsLearned) -> None:
-        self.obsolete.update(learned.obsolete)
+        self.obsolete_hashes.update(learned.obsolete)
         for digest in learned.obsolete:
             self.added.pop(digest, None)
         self.added.update((document_hash(raw), raw) for raw in learned.documents)
@@ -99,8 +97,7 @@ class StoreActor(Actor):
         super().__init__(runtime)
         self._open_disk = open_disk
         self._disk: Disk | None = None
-        self._pending: dict[str, _PendingWrite] = {}
-        """By mesh."""
+        self._pending_by_mesh: dict[str, _PendingWrite] = {}
         self._write_at: float | None = None
 
     @property
@@ -121,9 +118,8 @@ class StoreActor(Actor):
             case m.SaveOwn(mesh_id, documents, request_id):
                 return self._save(mesh_id, request_id, lambda: self.disk.replace_documents(mesh_id, (), documents))
             case m.DocumentsLearned():
-                self._pending.setdefault(message.mesh, _PendingWrite()).merge(message)
-                if self._write_at is None:
-                    self._write_at = now
+                self._pending_by_mesh.setdefault(message.mesh, _PendingWrite()).merge(message)
+                self._write_soon(now)
             case m.SaveManifest():
                 return self._save_manifest(message, now)
             case m.EndpointsWorked(mesh_id, endpoints):
@@ -166,21 +162,27 @@ class StoreActor(Actor):
         self.disk.save_mesh(mesh)
 
     def _save_manifest(self, message: m.SaveManifest, now: float) -> Iterable[Message]:
-        self._pending.setdefault(message.mesh, _PendingWrite()).manifest = message.manifest
+        self._pending_by_mesh.setdefault(message.mesh, _PendingWrite()).manifest = message.manifest
         if message.reply is None:
-            self._write_at = now if self._write_at is None else self._write_at
+            self._write_soon(now)
             return []
-        if not (failures := self._write_pending(now)):
+        failures = self._write_pending(now)
+        if not failures:
             return [message.reply]
         problem = failures[0].problem
         hint = f"{problem.hint}; smeg-node then completes this by itself"
         return [*failures, m.Reply(message.reply.request_id, problem=replace(problem, hint=hint))]
 
+    def _write_soon(self, now: float) -> None:
+        """Schedule a write, unless the retry of a failed one is scheduled already."""
+        if self._write_at is None:
+            self._write_at = now
+
     def _write_pending(self, now: float) -> list[m.DiskFailed]:
         self._write_at = None
-        for mesh, pending in list(self._pending.items()):
+        for mesh, pending in list(self._pending_by_mesh.items()):
             try:
-                self.disk.replace_documents(mesh, tuple(sorted(pending.obsolete)), tuple(pending.added.values()))
+                self.disk.replace_documents(mesh, tuple(sorted(pending.obsolete_hashes)), tuple(pending.added.values()))
                 if pending.manifest is not None:
                     self.disk.save_manifest(mesh, pending.manifest)
             except LocalError as error:
@@ -188,7 +190,7 @@ class StoreActor(Actor):
                 if error.problem.code != "mesh-unknown":
                     self._write_at = now + RETRY_INTERVAL
                     return [m.DiskFailed(mesh, error.problem)]
-            del self._pending[mesh]
+            del self._pending_by_mesh[mesh]
         return []
 
     def _load(self, mesh: str, now: float) -> Iterable[Message]:
@@ -199,7 +201,7 @@ class StoreActor(Actor):
             return [m.DiskFailed(mesh, error.problem)]
 
     def _delete_mesh(self, mesh: str, ended: EndedMesh | None) -> Iterable[Message]:
-        self._pending.pop(mesh, None)
+        self._pending_by_mesh.pop(mesh, None)
         try:
             keys_folder = self.disk.forget_mesh(mesh, ended)
         except LocalError as error:
@@ -217,11 +219,10 @@ class StoreActor(Actor):
         self._write_pending(now)
         try:
             unbacked_meshes = sorted(self.disk.unbacked_meshes())
-            return [
-                m.Reply(request_id, Archive(archive=str(self.disk.take_backup()), meshes=unbacked_meshes, changed=True))
-            ]
+            archive = self.disk.take_backup()
         except LocalError as error:
             return [m.Reply(request_id, problem=error.problem)]
+        return [m.Reply(request_id, Archive(archive=str(archive), meshes=unbacked_meshes, changed=True))]
 
     def _mark_keys_as_copied(self, request_id: int, write_mark: Callable[[], None]) -> Iterable[Message]:
         try:

@@ -95,6 +95,7 @@ class WireGuardDeviceActor(Actor):
             settings.awaits_firewall,
         )
         self._released = False
+        """Whether the interface is being removed, or is gone for good."""
         self._stopping = False
 
     def begin(self, now: float) -> Iterable[Message]:
@@ -113,8 +114,8 @@ class WireGuardDeviceActor(Actor):
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
-        ended = self._hooks.poll(schedule)
-        out = self._on_hook_finished(ended, now) if ended is not None else []
+        finished = self._hooks.poll(schedule)
+        out = self._on_hook_finished(finished, now) if finished is not None else []
         if self._released:
             return out
         if self._controller.poll_reopen_due(schedule):
@@ -129,13 +130,11 @@ class WireGuardDeviceActor(Actor):
         return out
 
     def _bring_up(self, now: float) -> list[Message]:
-        """Start the `preUp` hook. Without one, create the interface at once."""
-        if self._hooks.is_running or self._hooks.try_start(Hook.PRE_UP, now):
-            return []
-        return self._controller.open(now)
+        if not self._hooks.is_running:
+            self._hooks.try_start(Hook.PRE_UP, now)
+        return [] if self._hooks.is_running else self._controller.open(now)
 
     def _on_hook_finished(self, hook: Hook, now: float) -> list[Message]:
-        """Take the step that follows a finished hook."""
         problem = self._hooks.failures.get(hook)
         if problem is not None:
             self.runtime.log("warning", "hook failed", mesh=self.mesh, problem=str(problem))
@@ -160,13 +159,13 @@ class WireGuardDeviceActor(Actor):
             # `preUp` is still running. Open the interface anyway, to remove one that an earlier daemon has left.
             self._hooks.close()
             self._controller.open(now)
-        if not self._interface.is_open or not self._hooks.try_start(Hook.PRE_DOWN, now):
+        awaits_pre_down = self._hooks.try_start(Hook.PRE_DOWN, now) if self._interface.is_open else False
+        if not awaits_pre_down:
             self._take_down(now)
         # `settle` has to poll the hooks, even if the next message is `Stop`.
         self._deadline = now
 
     def _take_down(self, now: float) -> None:
-        """Remove the interface, and start the `postDown` hook."""
         was_open = self._interface.is_open
         self._controller.remove()
         if was_open:

@@ -29,7 +29,6 @@ def check_clock(wall: int) -> None:
 
 
 def plausible_time(wall: int, earliest: int, latest: int) -> int:
-    """`wall` if it lies within the bounds, and otherwise `earliest`."""
     return wall if earliest <= wall <= latest else earliest
 
 

@@ -18,10 +18,8 @@ from smeg.errors import LocalError, Problem, RemoteError
 from smeg.untrusted_json import parse_json
 
 VERSION = 1
-MAX_REQUEST = 1024 * 1024
-"""In bytes."""
-MAX_REPLY = 16 * 1024 * 1024
-"""In bytes."""
+MAX_REQUEST = 1024 * 1024  # bytes
+MAX_REPLY = 16 * 1024 * 1024  # bytes
 _COMMAND = re.compile(r"[a-z][a-z0-9-]{0,63}")
 _CODE = re.compile(r"[a-z0-9][a-z0-9-]{0,63}")
 
@@ -108,9 +106,6 @@ def _parse_envelope(data: bytes, code: str, what: str) -> dict[str, Any]:
     if isinstance(version, bool) or not isinstance(version, int):
         raise RemoteError(code, f"the {what} has no version")
     if version != VERSION:
-        raise RemoteError(
-            "version-unknown",
-            f"the {what} uses version {version} of the control protocol, but this program uses version {VERSION}",
-            "use the same release of smeg-cli and smeg-node",
-        )
+        message = f"the {what} uses version {version} of the control protocol, but this program uses version {VERSION}"
+        raise RemoteError("version-unknown", message, "use the same release of smeg-cli and smeg-node")
     return fields

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from itertools import pairwise
 
 SECONDS_PER_UNIT: Mapping[str, float] = {"w": 604800.0, "d": 86400.0, "h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
-"""The seconds in each unit, the largest unit first."""
+"""The largest unit comes first."""
 _UNIT_SPELLINGS: Mapping[str, tuple[str, ...]] = {
     "w": ("weeks", "week", "w"),
     "d": ("days", "day", "d"),
@@ -35,7 +36,7 @@ BYTES_PER_UNIT: Mapping[str, int] = {
     "m": 2**20, "mib": 2**20, "mb": 10**6,
     "g": 2**30, "gib": 2**30, "gb": 10**9,
 }  # fmt: skip
-"""The bytes in each unit. K, M and G alone are powers of 1024, as in GNU's tools and systemd."""
+"""K, M and G alone are powers of 1024, as in GNU's tools and systemd."""
 SIZE_PATTERN = r"[0-9]{1,15}(?:\.[0-9]{1,6})? *(?:[KkMmGg](?:i?[Bb])?|[Bb])?"
 SIZE_RULE = "a size like 1420, 100 MiB or 2 GB"
 _SIZE = re.compile(r"([0-9.]+) *([A-Za-z]*)")
@@ -96,10 +97,11 @@ def _duration_error(normalized: str) -> str:
     unknown = next((unit for unit in units if unit not in _UNIT_OF), None)
     if unknown is not None and normalized[:1].isdecimal():
         return f"has the unit {short_repr(unknown)}; units are {_join_with_or(SECONDS_PER_UNIT)}"
-    last = re.fullmatch(rf"(.*?([a-z]+)) *({_AMOUNT})", normalized)
-    if last is not None and re.fullmatch(DURATION_PATTERN, last[1]) and _UNIT_OF[last[2]] != "ms":
-        units_below = list(SECONDS_PER_UNIT)[list(SECONDS_PER_UNIT).index(_UNIT_OF[last[2]]) + 1 :]
-        return f"ends without a unit (did you mean {normalized}{units_below[0]}?)"
+    bare_end = re.fullmatch(rf"(?P<start>.*?(?P<unit>[a-z]+)) *{_AMOUNT}", normalized)
+    if bare_end and re.fullmatch(DURATION_PATTERN, bare_end["start"]):
+        next_smaller = dict(pairwise(SECONDS_PER_UNIT)).get(_UNIT_OF[bare_end["unit"]])
+        if next_smaller is not None:
+            return f"ends without a unit (did you mean {normalized}{next_smaller}?)"
     if len(_PARTS.findall(normalized)) == len(units) > 1:
         return "must have each unit once, from the largest to the smallest"
     return "is not a duration"
@@ -107,15 +109,16 @@ def _duration_error(normalized: str) -> str:
 
 def duration_text(value: float) -> str:
     """Write seconds as `duration` reads them: `1h30m`, `250ms`, `0s`."""
-    sign, left = ("-" if value < 0 else ""), round(abs(value) * 1_000_000)
+    sign = "-" if value < 0 else ""
+    microseconds = round(abs(value) * 1_000_000)
     parts = []
     for unit in ("d", "h", "m"):
-        whole, left = divmod(left, int(SECONDS_PER_UNIT[unit]) * 1_000_000)
+        whole, microseconds = divmod(microseconds, int(SECONDS_PER_UNIT[unit]) * 1_000_000)
         parts += [f"{whole}{unit}"] if whole else []
-    if left and left < 1_000_000 and not parts and left % 1000 == 0:
-        return f"{sign}{left // 1000}ms"
-    if left or not parts:
-        parts.append(f"{left / 1_000_000:.6f}".rstrip("0").rstrip(".") + "s")
+    if 0 < microseconds < 1_000_000 and not parts and microseconds % 1000 == 0:
+        return f"{sign}{microseconds // 1000}ms"
+    if microseconds or not parts:
+        parts.append(f"{microseconds / 1_000_000:.6f}".rstrip("0").rstrip(".") + "s")
     return sign + "".join(parts)
 
 
@@ -125,8 +128,8 @@ def size(text: str, unit: int = 1) -> int:
     found = _SIZE.fullmatch(normalized) if re.fullmatch(SIZE_PATTERN, normalized) else None
     if found is None:
         raise ValueError(f"{short_repr(text)} is not a size{_ungrouped_suggestion(text)}")
-    each = BYTES_PER_UNIT[found[2].lower()] if found[2] else unit
-    return round(float(found[1]) * each)
+    amount, unit_name = found.groups()
+    return round(float(amount) * (BYTES_PER_UNIT[unit_name.lower()] if unit_name else unit))
 
 
 def whole_number(text: str) -> int:

@@ -55,7 +55,6 @@ def character_name(character: str) -> str:
 
 
 def with_straight_quotes(text: str) -> str:
-    """Replace typographic quotes by ASCII quotes."""
     return text.translate(_QUOTES)
 
 

@@ -112,11 +112,11 @@ def chunks(kind: PayloadKind, items: Iterable[bytes]) -> Iterator[bytes]:
     batch: list[bytes] = []
     size = 1
     for item in items:
-        if batch and (size + len(item) + 2 > MAX_PAYLOAD or len(batch) == MAX_ITEMS):
+        if batch and (size + _LENGTH.size + len(item) > MAX_PAYLOAD or len(batch) == MAX_ITEMS):
             yield pack(kind, batch)
             batch, size = [], 1
         batch.append(item)
-        size += len(item) + 2
+        size += _LENGTH.size + len(item)
     if batch:
         yield pack(kind, batch)
 
@@ -130,21 +130,19 @@ def unpack(payload: bytes) -> tuple[PayloadKind, list[bytes]]:
     items: list[bytes] = []
     offset = 1
     while offset < len(payload):
-        end = offset + 2
-        if end > len(payload) or len(items) == MAX_ITEMS:
+        start = offset + _LENGTH.size
+        if start > len(payload) or len(items) == MAX_ITEMS:
             raise RemoteError("malformed", "the gossip message ends inside an item, or has too many")
-        end += _LENGTH.unpack_from(payload, offset)[0]
+        end = start + _LENGTH.unpack_from(payload, offset)[0]
         if end > len(payload):
             raise RemoteError("malformed", "the gossip message ends inside an item")
-        items.append(payload[offset + 2 : end])
+        items.append(payload[start:end])
         offset = end
     return kind, items
 
 
 def expect(items: list[bytes], *sizes: int | None) -> list[bytes]:
     """Return `items` after validating their count and their sizes in bytes (None for any). Raises `RemoteError`."""
-    if len(items) != len(sizes) or any(
-        size is not None and len(item) != size for item, size in zip(items, sizes, strict=True)
-    ):
+    if len(items) != len(sizes) or any(size not in (None, len(item)) for item, size in zip(items, sizes, strict=True)):
         raise RemoteError("malformed", "the gossip message has the wrong number or sizes of items")
     return items

@@ -71,9 +71,9 @@ class ControlActor(Actor):
         super().__init__(runtime)
         self._path = config.control_socket
         self._group = config.control_group
-        node, run = node_key(keys.identity), runtime.entropy(8).hex()
+        node, run_id = node_key(keys.identity), runtime.entropy(8).hex()
         self._cache = StatusCache(
-            node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run, config.dns_zone
+            node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run_id, config.dns_zone
         )
         self._cache.privileges = privileges
         self._exit_checker = exit_check.ExitChecker(self._cache, config.has_interfaces)
@@ -98,8 +98,10 @@ class ControlActor(Actor):
             case m.Reply():
                 if pending := self._forwarded.pop(message.request_id, None):
                     self._log_change(pending.command, message)
-                    problem = message.problem and self._with_admin_hint(message.problem, pending.command)
-                    self._reply(pending.client, problem or message.result or {})
+                    if message.problem is not None:
+                        self._reply(pending.client, self._with_admin_hint(message.problem, pending.command))
+                    else:
+                        self._reply(pending.client, message.result or {})
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
             case m.Tick():
@@ -146,7 +148,6 @@ class ControlActor(Actor):
             self._watchdog.act(schedule)
 
     def _handle_request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
-        """Dispatch a request, and turn any exception into an error reply."""
         try:
             return self._dispatch(pending, schedule)
         except LocalError as error:
@@ -163,8 +164,8 @@ class ControlActor(Actor):
         command, now = find(pending.command.name, pending.command.arguments), schedule.now
         arguments = validate_arguments(command, pending.command.arguments)
         query, mesh = Query(self._cache, now, self.runtime.wall()), arguments.get("mesh", "")
-        may_wait = len(self._deferred) < MAX_WAITING and must_wait_for_snapshots(self._cache, command, mesh)
-        if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
+        awaits_states = len(self._deferred) < MAX_WAITING and must_wait_for_snapshots(self._cache, command, mesh)
+        if awaits_states and not schedule.is_due(pending.since + LOADING_TIMEOUT):
             self._deferred.append(pending)
         elif lacks_members(self._cache, command, mesh):
             raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
@@ -175,8 +176,8 @@ class ControlActor(Actor):
         elif command in QUERIES:
             self._reply(pending.client, QUERIES[command](query, arguments))
         else:
-            if command in PRECHECKS:
-                PRECHECKS[command](query, arguments)
+            if validate_against_cache := PRECHECKS.get(command):
+                validate_against_cache(query, arguments)
             schedule.wake_at(now + REQUEST_TIMEOUT)
             request = self._forward(replace(pending, command=Command(command.name, arguments)), now)
             if command is not EXIT_CHECK:

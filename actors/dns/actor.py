@@ -7,7 +7,8 @@
    that would disable resolved's fallback servers, `ResolvedAvoided` requests `/etc/hosts` instead.
 5. `NameCheck` looks up a name in each domain through the host's resolver, so that `status` can say whether it works.
 
-A short name is a single label, such as `web`. It is served only if it means nothing else on this host.
+A short name is a single label, such as `web`. An accepted domain is a split DNS domain that the host's owner has let a
+mesh serve.
 """
 
 from __future__ import annotations
@@ -52,6 +53,31 @@ _RESOLVED_FALLBACK_NOTE = RESOLVED_FALLBACK.problem(
 )
 
 
+class _ShortNames:
+    """Serves as short names the labels that mean nothing else on this host, and repeats that conflict check."""
+
+    def __init__(self, manager: ShortNameManager, zone: Zone) -> None:
+        self.manager = manager
+        self.assignment = Assignment({}, ())
+        self._zone = zone
+        self._check_at = 0.0
+        self._checked_zone_version = 0
+
+    def check_soon(self, now: float) -> None:
+        self._check_at = min(self._check_at, now + SHORT_NAMES_DELAY)
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        if self._zone.version != self._checked_zone_version:
+            self.check_soon(schedule.now)
+        if not schedule.is_due(self._check_at):
+            return []
+        self._check_at = schedule.now + SHORT_NAMES_INTERVAL
+        self.assignment = self.manager.decide(schedule.now)
+        self._zone.set_short_names({label: name.mesh for label, name in self.assignment.assigned.items()})
+        self._checked_zone_version = self._zone.version
+        return self.manager.report(self.assignment.clashes)
+
+
 class DnsActor(Actor):
     kind = ActorKind.DNS
 
@@ -73,30 +99,24 @@ class DnsActor(Actor):
         self._addresses = addresses
         self._port = port
         fallback = FallbackMonitor(self._bound_endpoints, self._log_resolved_error) if resolved else None
-        self._resolved = ResolvedLinks(fallback=fallback) if fallback is not None else None
+        self._resolved = ResolvedLinks(fallback=fallback) if resolved else None
+        self._registered_zone_version = 0
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._external = ExternalQueries(upstream, self._bound_endpoints)
         self._forwarded_count = 0
-        self._short_names = ShortNameManager(
-            self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered
-        )
-        self._decision = Assignment({}, ())
-        self._check = NameCheck(self, self._is_resolver_ready) if checks_resolver else None
+        manager = ShortNameManager(self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered)
+        self._short_names = _ShortNames(manager, self._zone)
+        self._name_check = NameCheck(self, self._is_resolver_ready) if checks_resolver else None
         self._served_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         self._undecided: frozenset[str] = frozenset()
         """The labels of DNS records whose conflict check as short names is still pending."""
         self._records_inputs: object = None
-        """The cache key of `_served_records`, `_undecided` and the probes."""
-        self._short_names_at = 0.0
-        self._short_names_version = 0
-        """The zone version of the last conflict check."""
-        self._domains_version = 0
-        """The zone version of the last registration with systemd-resolved."""
+        """The cache key of `_update_served_records`."""
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
         self._bind_problems: dict[IPv4Address | IPv6Address, Problem] = {}
-        self._retry_at: float | None = None
-        self._counts = 0, 0
+        self._bind_retry_at: float | None = None
+        self._reported_counts = 0, 0
         """The received and dropped queries, as last reported."""
         self._report_at = 0.0
 
@@ -109,26 +129,26 @@ class DnsActor(Actor):
         match message:
             case m.Readable():
                 self._serve(now)
-            case m.MeshStarted() if self._retry_at is not None:
+            case m.MeshStarted() if self._bind_retry_at is not None:
                 # One of the addresses may belong to this mesh.
-                self._retry_at = now
+                self._bind_retry_at = now
             case m.MeshStopped(mesh) if self._resolved is not None:
                 self._resolved.remove(mesh)
             case m.ResolvedTurnedOff() if self._resolved is not None and self._servers:
-                for error in self._resolved.withdraw_external_domains(next(iter(self._servers.values())).endpoint):
+                for error in self._resolved.withdraw_external_domains(self._first_server.endpoint):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
                 self._resolved = None
             case m.SleptOrMoved():
                 self._external.reset()
-                if self._check is not None:
-                    self._check.restart(now)
+                if self._name_check is not None:
+                    self._name_check.restart(now)
             case m.HostnameResolved():
                 # The host's resolver has answered for a short name.
-                self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
+                self._short_names.check_soon(now)
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        if schedule.is_due(self._retry_at):
+        if schedule.is_due(self._bind_retry_at):
             self._listen(schedule.now)
         for server in self._servers.values():
             server.act(schedule)
@@ -139,7 +159,12 @@ class DnsActor(Actor):
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
         # `name accept` shows the notes as soon as it sees `DomainsApplied`, so the reports come first.
-        out += [*self._report(schedule), self._update_served_records(schedule)]
+        out.append(self._take_report(schedule))
+        self._update_served_records(schedule.now)
+        if self._name_check is not None:
+            self._name_check.act(schedule)
+        results = None if self._name_check is None else dict(self._name_check.results)
+        out.append(m.DnsRecordsApplied(self.kind.value, self._served_records, self._undecided, results))
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.DomainsApplied(self.kind.value, self._zone.external.accepted))
         return out
@@ -151,12 +176,16 @@ class DnsActor(Actor):
 
     def close(self) -> None:
         self.address.watch(())
-        self._short_names.close()
+        self._short_names.manager.close()
         self._external.close()
         for server in self._servers.values():
             server.close()
         if self._resolved is not None:
             self._resolved.close()
+
+    @property
+    def _first_server(self) -> DnsServer:
+        return next(iter(self._servers.values()))
 
     def _bound_endpoints(self) -> list[tuple[str, int]]:
         return [(str(address), server.port) for address, server in self._servers.items()]
@@ -172,10 +201,11 @@ class DnsActor(Actor):
                 self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
 
     def _answer(self, query: ReceivedQuery, client: ThisHost | OtherMember, now: float) -> None:
-        if self._check is not None:
-            self._check.note_query(query.raw)
+        if self._name_check is not None:
+            self._name_check.note_query(query.raw)
         choice = route_query(query.raw, client)
-        self._forwarded_count += not isinstance(choice, FromZone)
+        if not isinstance(choice, FromZone):
+            self._forwarded_count += 1
         match choice:
             case FromZone():
                 query.reply(self._responder.answer(query.raw, query.tcp, now))
@@ -185,7 +215,7 @@ class DnsActor(Actor):
                 self._external.forward(choice, query, now)
 
     def _listen(self, now: float) -> None:
-        self._retry_at = None
+        self._bind_retry_at = None
         for address in self._addresses:
             if address in self._servers:
                 continue
@@ -194,60 +224,44 @@ class DnsActor(Actor):
                 self._bind_problems.pop(address, None)
                 self.runtime.log("info", "serving DNS", at=self._servers[address].endpoint)
             except LocalError as error:
-                self._retry_at = now + RETRY_INTERVAL
+                self._bind_retry_at = now + RETRY_INTERVAL
                 self._bind_problems[address] = error.problem
         self.address.watch((self._external.forwarder.descriptor, *(each.descriptor for each in self._servers.values())))
 
     def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> Iterable[Message]:
         """Keep this server registered with systemd-resolved, with a search domain for the short names."""
-        if self._domains_version != self._zone.version:
-            self._domains_version = self._zone.version
+        if self._registered_zone_version != self._zone.version:
+            self._registered_zone_version = self._zone.version
             search_domain = f".{SHORT_LABEL}.{'.'.join(self._zone.apex)}"
             for mesh in self._zone.started.values():
                 external = tuple(self._zone.external.domains(mesh.id))
                 resolved.add(mesh.id, mesh.interface, (*self._zones(mesh.id), search_domain), external)
-        first_server = next(iter(self._servers.values()))
-        problem = resolved.register(first_server.endpoint, schedule)
+        problem = resolved.register(self._first_server.endpoint, schedule)
         if problem is not None:
             self.runtime.log("warning", "could not register with systemd-resolved", problem=str(problem))
         if resolved.is_avoided is not None:
             yield m.ResolvedAvoided(resolved.is_avoided)
         if resolved.is_registered:
-            yield from self._update_short_names(schedule)
+            yield from self._short_names.act(schedule)
 
     def _zones(self, mesh: str) -> tuple[str, ...]:
         """The zones of a mesh for which resolvers have to ask this server."""
         return (*self._zone.mesh_zones(mesh), *self._zone.reverse_zones(mesh))
 
-    def _update_short_names(self, schedule: Schedule) -> Iterable[Message]:
-        """Serve as short names the labels that have no other meaning on this host."""
-        now = schedule.now
-        if self._zone.version != self._short_names_version:
-            self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
-        if not schedule.is_due(self._short_names_at):
-            return []
-        self._short_names_at = now + SHORT_NAMES_INTERVAL
-        decision = self._short_names.decide(now)
-        self._zone.set_short_names({label: name.mesh for label, name in decision.assigned.items()})
-        self._short_names_version, self._decision = self._zone.version, decision
-        return self._short_names.report(decision.clashes)
-
-    def _update_served_records(self, schedule: Schedule) -> m.DnsRecordsApplied:
-        inputs = self._zone.version, bool(self._servers), self._decision, self._is_registered, self._avoids_resolved
-        if inputs != self._records_inputs:
-            self._records_inputs = inputs
-            self._served_records = frozenset(
-                (mesh.id, record) for mesh, record in self._zone.all_dns_records() if self._servers
-            )
-            labels = (record.key for _, record in self._served_records if "." not in record.key and self._is_registered)
-            self._undecided = self._decision.undecided(labels)
-            if self._check is not None:
-                probes = self._probes() if self._servers and not self._avoids_resolved else {}
-                self._check.set_probes(probes, schedule.now)
-        if self._check is not None:
-            self._check.act(schedule)
-        results = None if self._check is None else dict(self._check.results)
-        return m.DnsRecordsApplied(self.kind.value, self._served_records, self._undecided, results)
+    def _update_served_records(self, now: float) -> None:
+        """Recompute which of the admins' DNS records are served, and which domains `NameCheck` has to probe."""
+        is_serving, assignment = bool(self._servers), self._short_names.assignment
+        is_registered = self._resolved is not None and self._resolved.is_registered
+        inputs = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
+        if inputs == self._records_inputs:
+            return
+        self._records_inputs = inputs
+        records = self._zone.all_dns_records() if is_serving else ()
+        self._served_records = frozenset((mesh.id, record) for mesh, record in records)
+        labels = (record.key for _, record in self._served_records if "." not in record.key)
+        self._undecided = assignment.undecided(labels if is_registered else ())
+        if self._name_check is not None:
+            self._name_check.set_probes(self._probes() if is_serving and not self._avoids_resolved else {}, now)
 
     def _probes(self) -> dict[str, Probe]:
         """A resolver is configured for each domain separately, so each domain is checked."""
@@ -259,10 +273,6 @@ class DnsActor(Actor):
         }
 
     @property
-    def _is_registered(self) -> bool:
-        return self._resolved is not None and self._resolved.is_registered
-
-    @property
     def _avoids_resolved(self) -> bool:
         return self._resolved is not None and bool(self._resolved.is_avoided)
 
@@ -270,11 +280,11 @@ class DnsActor(Actor):
         """Until the registration is complete, systemd-resolved would leak a test lookup to an upstream server."""
         return self._resolved is None or not self._resolved.has_pending_registration()
 
-    def _report(self, schedule: Schedule) -> Iterable[Message]:
+    def _take_report(self, schedule: Schedule) -> m.DnsServed:
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
         zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh) if not self._avoids_resolved)
         counts = self._responder.query_count + self._forwarded_count, self._responder.dropped
-        if counts != self._counts and schedule.is_due(self._report_at):
-            self._counts, self._report_at = counts, schedule.now + REPORT_INTERVAL
-        return [m.DnsServed(endpoints, *self._counts, zones, self._external.lacks_upstream)]
+        if counts != self._reported_counts and schedule.is_due(self._report_at):
+            self._reported_counts, self._report_at = counts, schedule.now + REPORT_INTERVAL
+        return m.DnsServed(endpoints, *self._reported_counts, zones, self._external.lacks_upstream)

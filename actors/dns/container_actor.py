@@ -38,6 +38,7 @@ RETRY_INTERVAL = 2.0
 RATE, BURST = 4000.0, 8000.0
 """The token bucket for all queries together, per second."""
 RATE_PER_CONTAINER, BURST_PER_CONTAINER = 2000.0, 4000.0
+_QUERY_ID_BYTES = 2
 _MAX_CONTAINERS = 4096
 """Source addresses that have a token bucket."""
 
@@ -60,7 +61,9 @@ class ContainerDnsActor(Actor):
         self._zone = ContainerZone(tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._resolvers = resolvers
-        self._forwarder = DnsForwarder(lambda: [each for each in resolvers() if each[0] != str(CONTAINER_DNS)])
+        self._forwarder = DnsForwarder(
+            lambda: [(host, port) for host, port in resolvers() if host != str(CONTAINER_DNS)]
+        )
         self._upstream_health = UpstreamHealth()
         self._bridges = m.ContainerBridges({})
         self._listeners: dict[int, ExitDnsListener] = {}
@@ -117,7 +120,6 @@ class ContainerDnsActor(Actor):
             listener.close()
 
     def _listen(self) -> None:
-        """Listen at loopback and at the bridges, and at no other interface."""
         wanted = {socket.if_nametoindex("lo"): "lo", **self._bridges.by_index}
         self.address.watch(())
         self._bind_problem = None
@@ -153,7 +155,7 @@ class ContainerDnsActor(Actor):
 
     def _ask(self, to: ToResolvers | ToUpstream, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         """Forward a query unless an equal one is in flight. This also breaks loops via a resolver in a container."""
-        key = raw[2:], tcp
+        key = raw[_QUERY_ID_BYTES:], tcp
 
         def finish(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):

@@ -86,17 +86,17 @@ class ExitDnsActor(Actor):
         self._zone = Zone((), tuple(zone.split(".")))
         """Has the meshes but not their members. It is used to keep the names of other meshes from leaking."""
         self._hidden: dict[tuple[str, ...], HiddenMeshes] = {}
-        """A cache of `hidden_meshes`, by the ids of the visible meshes."""
+        """The meshes whose names a client must not resolve, cached by the ids of the meshes that it may see."""
         self._is_exit = is_exit
         self._names = NamesForDevices(self._zone.apex)
         self._devices: dict[str, dict[Address, bool]] = {}
-        """By mesh and address: whether the device sends its internet traffic through this node."""
+        """By mesh and device address: whether the device sends its internet traffic through this node."""
         self._device_services: dict[str, m.DeviceServices] = {}
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
         self._denied_networks: tuple[Network, ...] | None = None
         self._logged_errors: set[int | None] = set()
-        self._upstream_health = UpstreamHealth()
+        self._resolvers_health = UpstreamHealth()
         self._device_server = device_server
         self._device_server_health = UpstreamHealth()
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
@@ -125,11 +125,12 @@ class ExitDnsActor(Actor):
                 details = (client.details for client in clients if client.details is not None)
                 self._devices[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
             case m.SleptOrMoved():
-                self._upstream_health.reset()
+                self._resolvers_health.reset()
                 self._device_server_health.reset()
                 self._forwarder.split_dns_health.reset()
             case m.FactsChanged(_, facts):
-                self._zone.update(replace(message, facts=MeshFacts(facts.settings, Members(), {}, facts.wall)))
+                without_members = MeshFacts(facts.settings, Members(), {}, facts.wall)
+                self._zone.update(replace(message, facts=without_members))
                 self._hidden.clear()
             case m.DnsDeniedNetworks(networks):
                 self._denied_networks = networks
@@ -143,14 +144,14 @@ class ExitDnsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
-        for query in self._upstream_health.take_due_probes(schedule):
+        for query in self._resolvers_health.take_due_probes(schedule):
             record = partial(self._record_health, query, schedule.now)
             self._forwarder.ask(query, fresh_query(query), False, record, schedule.now)
         for query in self._device_server_health.take_due_probes(schedule):
             self._ask_device_server(query, fresh_query(query), False, lambda answer: None, schedule.now)
         for bound in self._bound.values():
             bound.listener.act(schedule)
-        is_degraded = self._is_exit and self._upstream_health.is_down
+        is_degraded = self._is_exit and self._resolvers_health.is_down
         reason = "its DNS servers resolve no names" if is_degraded else ""
         out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
         if schedule.is_due(self._check_at):
@@ -160,12 +161,11 @@ class ExitDnsActor(Actor):
 
     def problems(self) -> Iterable[Problem]:
         yield from self._forwarder.split_dns_health.problems()
-        if self._upstream_health.is_down:
+        if self._resolvers_health.is_down:
             servers = ", ".join(host for host, _ in self._resolvers())
             clients_text = "the users of this exit node" if self._is_exit else "devices"
-            yield EXIT_NO_RESOLVER.problem(
-                f"no DNS server of this host resolves the queries of {clients_text}: {servers}"
-            )
+            message = f"no DNS server of this host resolves the queries of {clients_text}: {servers}"
+            yield EXIT_NO_RESOLVER.problem(message)
         if self._device_server is not None and self._device_server_health.is_down:
             message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
@@ -177,7 +177,6 @@ class ExitDnsActor(Actor):
             bound.listener.close()
 
     def _listen(self) -> m.ExitDnsServed:
-        """Listen at the interfaces that exist now, and at no others."""
         wanted, problem = self._interfaces(), None
         self.address.watch(())
         for index in self._bound.keys() - wanted.keys():
@@ -190,36 +189,38 @@ class ExitDnsActor(Actor):
                 problem = _cannot_listen(name, self._port, error, self._is_exit)
         listeners = (bound.listener.descriptor for bound in self._bound.values())
         self.address.watch((self._forwarder.descriptor, *listeners))
-        return m.ExitDnsServed(frozenset(wanted[index][1] for index in self._bound), problem)
+        return m.ExitDnsServed(frozenset(name for index, (_, name) in wanted.items() if index in self._bound), problem)
 
     def _interfaces(self) -> dict[int, tuple[str, str]]:
         """The mesh id and the name of each existing mesh interface, by its index."""
         found = {}
-        for mesh, device in self._ready_interfaces.items():
-            for name in filter(None, (device.interface, device.former_interface)):
+        for mesh, ready in self._ready_interfaces.items():
+            for name in filter(None, (ready.interface, ready.former_interface)):
                 with suppress(OSError):
                     found[socket.if_nametoindex(name)] = (mesh, name)
         return found
 
     def _answer(self, received: RedirectedQuery, bound: _BoundInterface, now: float) -> None:
         client = self._admit_client(received, bound.mesh, now)
-        match choice := Reply(None) if client is None else route_query(received.raw, client):
+        if client is None:
+            received.reply(None)
+            return
+        match choice := route_query(received.raw, client):
             case Reply(raw):
                 received.reply(raw)
             case FromZone():
                 assert isinstance(client, Device), "only devices are answered from the zone"
                 received.reply(client.names.answer(received.raw, received.tcp, now))
-            case _ if not self._pending.admit(received):
-                received.reply(None)
             case _:
                 self._forward(choice, received, now)
 
     def _admit_client(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
         """Classify the sender, and charge its rate limit. None if the query is dropped."""
         has_exit = self._devices.get(mesh, {}).get(received.client)
-        if (has_exit is None and not self._is_exit) or not self._rate_limit.take(received.client.packed, now):
+        may_ask = has_exit is not None or self._is_exit
+        if not may_ask or not self._rate_limit.take(received.client.packed, now):
             return None
-        if has_exit is None:
+        if has_exit is None:  # The sender is no device.
             return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
         if (names := self._names.refresh_names(mesh)) is None:
             return None
@@ -228,6 +229,9 @@ class ExitDnsActor(Actor):
         return Device(names, hidden, self._node, host, has_exit, self._device_server is not None)
 
     def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
+        if not self._pending.admit(received):
+            received.reply(None)
+            return
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
         if isinstance(to, ToSplitDns):
             self._forwarder.ask_split_dns(to, raw, tcp, reply, now)
@@ -262,7 +266,7 @@ class ExitDnsActor(Actor):
         return self._hidden[visible]
 
     def _record_health(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
-        self._upstream_health.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
+        self._resolvers_health.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
 
     def _public_server(self, received: RedirectedQuery) -> Server | None:
         """The query's original destination, if the users of this exit node may reach it and it is not this host."""

@@ -37,9 +37,8 @@ _PREAMBLE = "a query in an accepted domain has failed, because the mesh lacks th
 
 
 class ExternalQueries:
-    """`configured` is the key `dnsUpstream`. `own` returns this daemon's DNS addresses, which are never asked."""
-
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:
+        """`configured` is the key `dnsUpstream`. `own` returns this daemon's DNS addresses, which are never asked."""
         self.forwarder = DnsForwarder(tuple)
         self.lacks_upstream = False
         """Whether the host needs the key `dnsUpstream`, as of the last `check_upstream`."""
@@ -48,7 +47,7 @@ class ExternalQueries:
         self._check_at = 0.0
         self._pending_count = 0
         self._repeats: Counter[tuple[str, int]] = Counter()
-        """By name and type."""
+        """The upstream queries in flight, by name and record type."""
         self._failure: Problem | None = None
         self._shown_until: float | None = None
 
@@ -93,8 +92,8 @@ class ExternalQueries:
 
     def _ask_upstream(self, to: ToUpstream, received: ReceivedQuery, upstream: Upstream, now: float) -> None:
         """Ask all scopes of the name in parallel. As in systemd-resolved, the first NOERROR response wins."""
-        question = _question(to.query)
-        scopes = scopes_for(question[0], upstream.for_endpoints if to.is_endpoint else upstream.scopes)
+        question = name, _ = _question(to.query)
+        scopes = scopes_for(name, upstream.for_endpoints if to.is_endpoint else upstream.scopes)
         asked = [scope for scope in scopes if not scope.demands_tls]
         answers: list[bytes | None] = []
 
@@ -123,10 +122,10 @@ class ExternalQueries:
     def _no_answer_problem(self, asked: list[Scope]) -> Problem | None:
         """None if only the network's own servers were asked, because those fail whenever the host is offline."""
         servers = [each for scope in asked for each in scope.servers if self._configured or is_on_this_host(each)]
+        if not servers:
+            return None
         shown = ", ".join(f"{host} (port {port})" for host, port in servers)
-        return (
-            UPSTREAM_UNUSABLE.problem(f"{_PREAMBLE} no usable answer came from {shown}", "silent") if servers else None
-        )
+        return UPSTREAM_UNUSABLE.problem(f"{_PREAMBLE} no usable answer came from {shown}", "silent")
 
     def _show_failure(self, failure: Problem | None, now: float) -> None:
         if failure is not None:

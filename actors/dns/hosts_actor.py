@@ -57,7 +57,7 @@ class HostsActor(Actor):
             self, self._zone, short_names_path, overrules_resolver=True, is_metered=is_metered,
             serves_dns=lambda: is_system_file and serves_dns_to_network(),
         )  # fmt: skip
-        self._check = NameCheck(self) if is_system_file else None
+        self._name_check = NameCheck(self) if is_system_file else None
         """None for any file but /etc/hosts, because the C library reads only that file."""
         self._written_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         """The admins' DNS records that are in the file, each with its mesh id."""
@@ -82,9 +82,9 @@ class HostsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         out = self._update_file(schedule.now) if schedule.is_due(self._write_at) else []
-        if self._check is not None:
-            self._check.act(schedule)
-        results = None if self._check is None else dict(self._check.results)
+        if self._name_check is not None:
+            self._name_check.act(schedule)
+        results = None if self._name_check is None else dict(self._name_check.results)
         return [*out, m.DnsRecordsApplied(self.kind.value, self._written_records, self._undecided, results)]
 
     def problems(self) -> Iterable[Problem]:
@@ -140,8 +140,8 @@ class HostsActor(Actor):
             if usable(mesh.addresses_of(record.target), clashing) and (not record.is_external or record.base in fqdns)
         )
         self._undecided = decision.undecided(record.key for _, record in self._written_records if "." not in record.key)
-        if self._check is not None:
-            self._check.set_probes(self._probes(clashing), now)
+        if self._name_check is not None:
+            self._name_check.set_probes(self._probes(clashing), now)
 
     def _probes(self, clashing: list[Network]) -> dict[str, Probe]:
         """One test name for each mesh. This node's own name is preferred, because a failed lookup may leak upstream."""
@@ -163,15 +163,19 @@ class HostsActor(Actor):
         fqdns = [(name, usable(addresses, clashing)) for name, addresses in self._zone.fqdn_entries()]
         names = without_addresses_in(clashing, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in decision.assigned.values()}
-        # The first entry with a label gets the short name.
-        names.sort(key=lambda entry: (entry[0], ids[entry[1]]) not in owners)
-        withheld = {label for label, _, _ in names} - decision.assigned.keys()
+
+        def owners_first(entry: tuple[str, str, object]) -> int:
+            label, mesh_label, _ = entry
+            return 0 if (label, ids[mesh_label]) in owners else 1
+
+        names.sort(key=owners_first)  # The first entry with a label gets the short name.
+        without_short_name = {label for label, _, _ in names} - decision.assigned.keys()
         try:
-            return self._file.write(names, meshes, withheld, now, long_names=fqdns)
+            return self._file.write(names, meshes, without_short_name, now, long_names=fqdns)
         except LocalError:
             if fqdns:
                 # The privileged helper may have refused a name outside the mesh zone. Write the members' names anyway.
-                self._file.write(names, meshes, withheld, now)
+                self._file.write(names, meshes, without_short_name, now)
             raise
 
     def _clashes(self, decision: Assignment) -> list[m.ShortNameClash]:

@@ -2,14 +2,13 @@
 
 One CurveZMQ connection to a node, identified by its public key (`curve`), serves all meshes. It is dialled on demand
 and closed when idle. Outgoing messages wait in a queue. When the inbox is empty, the actor sends and reads alternately
-in batches, so that neither direction starves the other.
+in batches, so that neither direction starves the other. The connections also carry WireGuard over TCP (`_tunnels`).
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
-from random import Random
 
 from actors.gossip.catch_ups import FlushBarriers
 from actors.gossip.heartbeats import UdpHeartbeats
@@ -51,9 +50,8 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 COUNT_EVERY = 2.0
-"""Seconds between two reports of the counters."""
 QUIET_COUNT_SECONDS = 10.0
-"""The same while only UDP heartbeats arrive."""
+"""Seconds between two reports of the counters: in general, and while only UDP heartbeats arrive."""
 LIMITS = Limits()
 CLIENT_LIMITS = replace(LIMITS, keepalive=30.0, user_timeout=1.5)
 """For a node that cannot be dialled. If its NAT mapping times out, its peers' heartbeats stop, and it pings the peers.
@@ -66,18 +64,17 @@ class GossipActor(Actor):
     def __init__(self, runtime: Runtime, keys: Keys, address: str, port: int, limits: Limits = LIMITS) -> None:
         super().__init__(runtime)
         self._keys = keys
-        self._bind = (address, port)
+        self._bind_address, self._bind_port = address, port
         self._own = node_key(keys.identity)
         self._own_curve = x25519_public(keys.curve)
         self._limits = limits
         self._fast_keepalive = limits.keepalive == CLIENT_LIMITS.keepalive
-        self._random: Random = runtime.random(self.name)
+        self._random = runtime.random(self.name)
         self._address_book = AddressBook()
         self._links = LinkStatus(self._address_book, self._random)
         self._resolver = Resolver()
         self._search = PeerSearch(self._own, self._address_book, self._resolver)
         self._outbox: Outbox | None = None
-        """None until `begin` has opened the sockets."""
         self._dial_backs = DialBacks(keys.curve)
         self._key_queries = KeyQueries(self._resolver, self._random)
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
@@ -85,9 +82,8 @@ class GossipActor(Actor):
         self._address_book.is_on_link = self._addresses.is_on_link
         self._interruptions = SuspendAndRoamingDetector(self._addresses.local, suspended_seconds())
         self._listen_problem: Problem | None = None
-        """Why this actor does not listen at the configured address."""
         self._unknown_senders = 0
-        self._counted_at = self._count_at = 0.0
+        self._last_report_at = self._next_report_at = 0.0
         self._queue = SendQueue(self._address_book.is_peer)
         self._barriers = FlushBarriers(self._queue)
         self._heartbeats = UdpHeartbeats(self._address_book)
@@ -96,7 +92,7 @@ class GossipActor(Actor):
 
     @property
     def outbox(self) -> Outbox:
-        assert self._outbox is not None, "the actor has begun"
+        assert self._outbox is not None, "`begin` has opened the sockets"
         return self._outbox
 
     @property
@@ -104,14 +100,13 @@ class GossipActor(Actor):
         return self.outbox.transport
 
     def begin(self, now: float) -> Iterable[Message]:
-        address, port = self._bind
-        transport = Transport(self._keys.curve, address, port, self._limits, self._random)
+        transport = Transport(self._keys.curve, self._bind_address, self._bind_port, self._limits, self._random)
         transport.answer_key_queries(self._address_book.meshes)
         transport.dial_only(self._address_book.may_dial)
         self._outbox = Outbox(transport, self._address_book, self._resolver, self._heartbeats)
         self._resolver.listen(lambda: self.address.tell(m.HostnameResolved()))
         self._poll_descriptors()
-        self._count_at = now + COUNT_EVERY
+        self._next_report_at = now + COUNT_EVERY
         return [m.GossipReady(transport.port, self._addresses.local)]
 
     def _poll_descriptors(self) -> None:
@@ -119,13 +114,13 @@ class GossipActor(Actor):
         self.address.watch(always if self._heartbeats.is_polled else (*always, self._heartbeats.descriptor))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        out = self._on_sleep_or_move(
-            self._interruptions.note_wake_up(now, self.next_deadline(), suspended_seconds()), now
-        )
+        interruption = self._interruptions.note_wake_up(now, self.next_deadline(), suspended_seconds())
+        out = self._on_sleep_or_move(interruption, now)
         match message:
             case m.Readable(descriptors) if descriptors == {self._heartbeats.descriptor}:
                 out += self._heartbeats.read(self.transport, now)
-                self._only_udp_heartbeats &= self._heartbeats.paused_until is None
+                if self._heartbeats.paused_until is not None:
+                    self._only_udp_heartbeats = False
             case m.Spread() | m.SendMember() | m.SendNonMember():
                 self._queue.put(message)
             case _:
@@ -136,7 +131,7 @@ class GossipActor(Actor):
     def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Readable():
-                self._count_at = min(self._count_at, self._counted_at + COUNT_EVERY)
+                self._next_report_at = min(self._next_report_at, self._last_report_at + COUNT_EVERY)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
             case m.SendToKeyHolders():
@@ -148,13 +143,7 @@ class GossipActor(Actor):
             case m.IsolationChanged():
                 return self._search.isolation_changed(message, now)
             case m.Dial():
-                self._address_book.dialled(message)
-                self.outbox.dial(message.curve, message.endpoints, now)
-                if self.transport.reaches(message.curve):
-                    return [m.ContactReached(message.mesh, message.curve)]
-                unresolved = self._resolver.unresolved(message.endpoints)
-                reason = "the name does not resolve"
-                return [m.LinkFailed(message.mesh, message.curve, endpoint, reason) for endpoint in unresolved]
+                return self._dial(message, now)
             case m.MembersChanged():
                 self._members_changed(message, now)
                 self._adapt_to_role(now)
@@ -212,6 +201,14 @@ class GossipActor(Actor):
         if self._outbox is not None:
             self.transport.close()
 
+    def _dial(self, message: m.Dial, now: float) -> Iterable[Message]:
+        self._address_book.dialled(message)
+        self.outbox.dial(message.curve, message.endpoints, now)
+        if self.transport.reaches(message.curve):
+            return [m.ContactReached(message.mesh, message.curve)]
+        unresolved = self._resolver.unresolved(message.endpoints)
+        return [m.LinkFailed(message.mesh, message.curve, each, "the name does not resolve") for each in unresolved]
+
     def _members_changed(self, message: m.MembersChanged, now: float) -> None:
         before = {curve: self._address_book.endpoints_of(curve) for curve in self.transport.dialled()}
         self._address_book.members_changed(message)
@@ -219,19 +216,19 @@ class GossipActor(Actor):
         self._barriers.members_changed(message.mesh, message.with_hidden)
         self.transport.admit(self._address_book.curves)
         for curve, former in before.items():
-            moved = self._address_book.endpoints_of(curve)
-            if former and moved and moved != former and (resolved := self.outbox.resolve(moved, now)):
+            current = self._address_book.endpoints_of(curve)
+            if former and current and current != former and (resolved := self.outbox.resolve(current, now)):
                 self.transport.moved(curve, resolved, now)
 
     def _adapt_to_role(self, now: float) -> None:
         """A client polls for heartbeats instead of waking up for each. A node behind NAT uses TCP keepalives, to notice
         a dropped mapping soon. Neither applies on a metered link, where heartbeats are rare."""
-        is_client = self._address_book.is_client(self._own)
-        if is_client is None:
+        if (is_client := self._address_book.is_client(self._own)) is None:
             return
         is_metered = self._address_book.is_metered(self._own)
-        if self._heartbeats.is_polled != (is_client and not is_metered):
-            self._heartbeats.is_polled = is_client and not is_metered
+        should_poll = is_client and not is_metered
+        if self._heartbeats.is_polled != should_poll:
+            self._heartbeats.is_polled = should_poll
             self._poll_descriptors()
         fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
@@ -240,14 +237,14 @@ class GossipActor(Actor):
 
     def _listen(self, message: m.ListenAt) -> Iterable[Message]:
         self._listen_problem = None
-        if (message.address, message.port) == self._bind:
+        if (message.address, message.port) == (self._bind_address, self._bind_port):
             return []
         try:
             self.transport.listen(message.address, message.port)
         except LocalError as error:
             self._listen_problem = error.problem
             return []
-        self._bind = (message.address, message.port)
+        self._bind_address, self._bind_port = message.address, message.port
         return [m.GossipReady(self.transport.port, self._addresses.local)]
 
     def _refresh_addresses(self, now: float) -> Iterable[Message]:
@@ -273,13 +270,12 @@ class GossipActor(Actor):
         return bool(self._queue) or self._barriers.has_pending or self.transport.pending()
 
     def _send_batch(self, now: float) -> None:
-        if self._queue:
-            for message in self._queue.take(self._limits.batch):
-                if isinstance(message, m.Spread):
-                    self._only_udp_heartbeats &= self.outbox.spread(message, now)
-                else:
-                    self._only_udp_heartbeats = False
-                    self.outbox.send(message, now)
+        for message in self._queue.take(self._limits.batch) if self._queue else ():
+            if isinstance(message, m.Spread):
+                self._only_udp_heartbeats &= self.outbox.spread(message, now)
+            else:
+                self._only_udp_heartbeats = False
+                self.outbox.send(message, now)
 
     def _send_all(self, now: float) -> None:
         """Flush the queue, because the last messages announce that this node leaves or restarts."""
@@ -317,7 +313,8 @@ class GossipActor(Actor):
                     self._tunnels.receive(received.mesh, received.sender, received.payload, now)
                 return []
             case m.Channel.HEARTBEAT:
-                return [] if self._heartbeats.intercept(received, self.transport, self._bind[0], now) else [received]
+                is_consumed = self._heartbeats.intercept(received, self.transport, self._bind_address, now)
+                return [] if is_consumed else [received]
             case m.Channel.DIAL_BACK:
                 return [replace(received, address=inbound.address, rtt=inbound.rtt)]
         return [received]
@@ -334,8 +331,8 @@ class GossipActor(Actor):
         if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
         self._links.sample_rtts(self.transport, now)
-        if schedule.is_due(self._count_at, TIMER_SLACK):
-            self._counted_at, self._count_at = now, now + QUIET_COUNT_SECONDS
+        if schedule.is_due(self._next_report_at, TIMER_SLACK):
+            self._last_report_at, self._next_report_at = now, now + QUIET_COUNT_SECONDS
             out.append(self._counters())
         if self._has_backlog():
             schedule.wake_at(now)

@@ -1,4 +1,7 @@
-"""Sends gossip messages over the receiver's connection. Without one, it dials and buffers the messages meanwhile."""
+"""Sends gossip messages over the receiver's connection. Without one, it dials and buffers the messages meanwhile.
+
+A `curve` is a node's CurveZMQ public key. Times are monotonic seconds.
+"""
 
 from __future__ import annotations
 
@@ -44,8 +47,6 @@ class HeldMessages:
 
 
 class Outbox:
-    """A `curve` is a node's CurveZMQ public key. Times are monotonic seconds."""
-
     def __init__(self, transport: Transport, address_book: AddressBook, resolver: Resolver, udp: UdpHeartbeats) -> None:
         self.transport = transport
         self._address_book = address_book
@@ -127,7 +128,7 @@ class Outbox:
             self.unanswered += len(self._held.pop(curve).messages)
 
     def _flush_if_ready(self, target: ConnectionTarget) -> bool:
-        """Flush the buffer if connected. Returns False if a new message has to wait for a dial."""
+        """Flush the buffer if connected. Returns False if a new message has to wait for a dial to its endpoints."""
         if not self.transport.reaches(target.curve):
             return not target.endpoints
         self.flush(target.curve)

@@ -104,7 +104,6 @@ class PeerSearch:
         return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_on_link(host) else result
 
     def act(self, outbox: Outbox, schedule: Schedule) -> Iterator[m.PeersDialled]:
-        """Dial the peers if a round is due. Yields the results so far."""
         for mesh, search in self._searches.items():
             if schedule.is_due(search.round_at):
                 search.round_at = schedule.now + DIAL_EVERY

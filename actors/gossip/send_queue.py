@@ -32,8 +32,7 @@ MIN_SHARE_DIVISOR = 8
 class _Entry:
     message: Outgoing
     priority: Priority
-    number: int
-    """The sequence number in the queue."""
+    sequence_number: int
     dedup_key: Hashable
     """A newer entry with the same key replaces this one, as a heartbeat replaces the previous heartbeat."""
     receivers: tuple[bytes, ...]
@@ -119,7 +118,8 @@ class SendQueue:
         self.last_number = number = self.last_number + 1
         priority = priority_of(message)
         is_replaceable = priority is Priority.LIVENESS or (isinstance(message, m.Spread) and message.is_replaceable)
-        dedup_key = (message.mesh, message.payload[:1]) if is_replaceable else number
+        payload_kind = message.payload[:1]
+        dedup_key = (message.mesh, payload_kind) if is_replaceable else number
         if isinstance(message, m.SendNonMember):
             self._for_non_members.add(_Entry(message, priority, number, dedup_key, (message.to,)))
             if message.to in self._for_non_members:
@@ -140,7 +140,8 @@ class SendQueue:
         size -= self._take_turns(self._non_members, self._for_non_members, share, taken)
         for turns in (self._peers, self._clients, self._broadcast):
             size -= self._take_turns(turns, self._for_members, max(share, size), taken)
-        return [_addressed_to(taken[entry], entry.message) for entry in sorted(taken, key=lambda entry: entry.number)]
+        in_order = sorted(taken, key=lambda entry: entry.sequence_number)
+        return [_addressed_to(taken[entry], entry.message) for entry in in_order]
 
     def has_sent(self, number: int) -> bool:
         """Whether all messages to members up to this sequence number have left the queue."""

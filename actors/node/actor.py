@@ -71,16 +71,15 @@ class Node(Actor):
         self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
         self._devices = DeviceSupport(self._factory, self._supervisor)
         self._duplicates: DuplicateIdentityHandler | None = None
-        """None until the Store has read the keys."""
+        """Detects another daemon with this node's keys. None until the Store has read the keys."""
         self._avoids_resolved: bool | None = None
+        """Whether names go into /etc/hosts instead of systemd-resolved. None until the DNS actor has decided."""
         self._has_control_socket = False
-        self._is_ready = False
-        """Whether the meshes on disk were started."""
+        self._has_started_meshes = False
         self._deferred: list[m.Request] = []
         """Requests that came before the daemon was ready, and joins of a mesh that is still stopping or that a
         configured token is joining. The Control actor limits their number."""
-        self._stop: StagedStop | None = None
-        """Set during the shutdown."""
+        self._shutdown: StagedStop | None = None
         self._leave_deadline: float | None = None
         """Set while this node leaves the meshes in which it is ephemeral, before the shutdown."""
 
@@ -97,25 +96,29 @@ class Node(Actor):
     def act(self, schedule: Schedule) -> Iterable[Message]:
         now = schedule.now
         out = self._meshes.act(schedule)
-        if self._leave_deadline is not None and (not self._meshes.ephemeral() or schedule.is_due(self._leave_deadline)):
-            self._leave_deadline = None
-            self._shut_down(None)
-        if self._stop is None:
+        if self._leave_deadline is not None:
+            has_left_all = not self._meshes.ephemeral()
+            if has_left_all or schedule.is_due(self._leave_deadline):
+                self._leave_deadline = None
+                self._shut_down(problem=None)
+        if self._shutdown is None:
             self._start_meshes()
             out += self._duplicates.act(schedule) if self._duplicates is not None else []
         # A request may change the configuration, so this comes before the steps that follow from such a change.
         deferred, self._deferred = self._deferred, []
         for request in deferred:
             out += self._handle_request(request, now)
-        if self._stop is None:
+        if self._shutdown is None:
             self._start_daemon_actors(schedule)
             out += self._reloading.confirm_overrides()
-            if self._is_ready:
+            if self._has_started_meshes:
                 out += self._reloading.end_exit_pause(schedule)
                 self._reloading.expire_exit_off()
                 self._configured_join.act(schedule)
-        elif self._stop.advance(now):
-            self.address.tell(m.Stop())
+        else:
+            have_all_stopped = self._shutdown.advance(now)
+            if have_all_stopped:
+                self.address.tell(m.Stop())
         out += self._supervisor.act(schedule)
         self._problems.act(schedule)
         return [*self._publish_state(now), *out]
@@ -149,7 +152,7 @@ class Node(Actor):
                 self._meshes.stop(mesh, problem, now)
             case m.MeshForgotten(mesh, keys_folder):
                 return self._mesh_deleted(mesh, keys_folder)
-            case _ if self._stop is not None:
+            case _ if self._shutdown is not None:
                 # The messages below would start or configure something.
                 pass
             case m.Loaded():
@@ -177,7 +180,7 @@ class Node(Actor):
                 self._meshes.leave_ephemeral()
                 self._leave_deadline = now + LEAVE_TIMEOUT_SECONDS
             case m.Shutdown(leftovers):
-                self._shut_down(None, leftovers)
+                self._shut_down(problem=None, leftovers=leftovers)
         return []
 
     def _publish_state(self, now: float) -> list[Message]:
@@ -213,6 +216,7 @@ class Node(Actor):
         supervisor.forget(slot for slot in unwanted if supervisor.have_ended([slot]))
 
     def _is_needed(self, kind: ActorKind) -> bool:
+        """A fallback for systemd-resolved runs only while it is in use, or to remove an earlier daemon's entries."""
         actor = self._factory.environment.optional[kind]
         if not isinstance(actor, ResolvedFallbackActor):
             return True
@@ -243,7 +247,7 @@ class Node(Actor):
             self._meshes.show_ended(ended, now)
         if self._clean_up_only:
             self._clean_up_host(loaded.meshes)
-            self._shut_down(None)
+            self._shut_down(problem=None)
         return []
 
     def _clean_up_host(self, meshes: Iterable[StoredMesh]) -> None:
@@ -255,9 +259,9 @@ class Node(Actor):
 
     def _start_meshes(self) -> None:
         """Start the meshes that were on disk, as soon as Gossip and Control have their sockets."""
-        if self._is_ready or self._factory.gossip is None or not self._has_control_socket:
+        if self._has_started_meshes or self._factory.gossip is None or not self._has_control_socket:
             return
-        self._is_ready = True
+        self._has_started_meshes = True
         self._reloading.warn_of_unknown_meshes()
         for entry in self._meshes.values():
             self._meshes.start(entry)
@@ -280,9 +284,9 @@ class Node(Actor):
 
     def _handle_request(self, request: m.Request, now: float) -> list[Message]:
         try:
-            if self._stop is not None:
+            if self._shutdown is not None:
                 raise LocalError("not-ready", "smeg-node is stopping", "start it again with `smeg-cli up`")
-            if self._factory.keys is None or not self._is_ready:
+            if self._factory.keys is None or not self._has_started_meshes:
                 self._deferred.append(request)
                 return []
             helpers = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
@@ -298,7 +302,7 @@ class Node(Actor):
             return []
         replies = self._supervisor.failed(slot, failure.problem, now)
         _, mesh = slot
-        if self._stop is not None:
+        if self._shutdown is not None:
             return replies
         if mesh:
             return [*self._meshes.actor_failed(slot, failure.problem, now), *replies]
@@ -321,16 +325,15 @@ class Node(Actor):
         if leftovers is m.Leftovers.TUNNELS and self._factory.config.hooks.has_down_commands:
             # These hooks have to run before the daemon ends, and they only run when the interfaces are removed.
             leftovers = m.Leftovers.NOTHING
-        if self._stop is None:
-            self._stop = StagedStop(self._supervisor, self._meshes, leftovers, problem)
+        if self._shutdown is None:
+            self._shutdown = StagedStop(self._supervisor, self._meshes, leftovers, problem)
 
     def end(self) -> None:
-        """Finish the shutdown. All other actors have stopped."""
-        assert self._stop is not None, "only `act` stops this actor"
-        if self._stop.leftovers is m.Leftovers.TUNNELS and self._meshes:
+        assert self._shutdown is not None, "only `act` stops this actor"
+        if self._shutdown.leftovers is m.Leftovers.TUNNELS and self._meshes:
             self._factory.environment.remove_later()
         super().end()
-        self._finished(self._stop.problem)
+        self._finished(self._shutdown.problem)
 
     def fail(self, failure: Exception) -> None:
         """Nobody supervises the root actor, so the daemon exits with an error, which the service manager notices."""

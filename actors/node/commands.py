@@ -49,7 +49,6 @@ class CommandContext(Struct, frozen=True):
     configured_join: ConfiguredJoin
     devices: DeviceSupport
     defer: Callable[[m.Request], None]
-    """Queues a request for another attempt later."""
 
     def to_mesh(self, kind: ActorKind = ActorKind.MESH, **extra_arguments: object) -> list[Message]:
         """Forward the request to an actor of its mesh. Raises `LocalError`."""

@@ -28,7 +28,7 @@ READ_INTERVAL_SECONDS = 1.0
 MEMBER_READ_INTERVAL_SECONDS = 60.0
 """A member polls the file too, because it may get the token of another mesh."""
 MAX_UNANSWERED_WAIT_SECONDS = 10.0
-"""The longest wait after an attempt that nobody has answered."""
+"""About the longest wait after an attempt that nobody has answered."""
 LONGEST_WAIT_SECONDS = 120.0
 """The longest wait after any other failure, such as a refusal. Another token is tried at once."""
 
@@ -81,7 +81,7 @@ class ConfiguredJoin:
     def _set_marker(self, mesh: str, no_rejoin: bool) -> None:
         if no_rejoin == (mesh in self._no_rejoin):
             return
-        self._no_rejoin ^= {mesh}
+        self._no_rejoin = self._no_rejoin | {mesh} if no_rejoin else self._no_rejoin - {mesh}
         try:
             if (no_rejoin_markers := self._factory.environment.no_rejoin_markers) is not None:
                 no_rejoin_markers.save(mesh, no_rejoin)
@@ -123,7 +123,8 @@ class ConfiguredJoin:
             self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, reset_after=10 * LONGEST_WAIT_SECONDS)
         wait = self._backoff.failed(now)
         if problem.code == "no-answer":
-            wait = min(wait, wait * MAX_UNANSWERED_WAIT_SECONDS / LONGEST_WAIT_SECONDS + 1.0)
+            scaled_down = wait * MAX_UNANSWERED_WAIT_SECONDS / LONGEST_WAIT_SECONDS
+            wait = min(wait, scaled_down + 1.0)
         self._failure, self._attempt_at = problem, now + wait
 
     def _read_if_due(self, schedule: Schedule) -> None:
@@ -150,7 +151,8 @@ class ConfiguredJoin:
     def _needs_join(self) -> bool:
         """Whether this node is not in the mesh of the token or, while the token is unreadable, in no mesh."""
         memberships = [mesh for mesh, entry in self._meshes.items() if entry.is_member]
-        return bool(self._source) and (not memberships if self._token is None else self._token.mesh not in memberships)
+        is_member = bool(memberships) if self._token is None else self._token.mesh in memberships
+        return bool(self._source) and not is_member
 
     def problems(self) -> list[Problem]:
         if not self._needs_join():

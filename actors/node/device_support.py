@@ -38,7 +38,6 @@ class DeviceSupport:
                 self._services.pop(mesh, None)
 
     def optional_actors(self) -> Iterator[ActorKind]:
-        """The optional actors that should run now."""
         has_devices = bool(self._with_devices) and self._import_problem is None
         optional = self._factory.environment.optional
         return (kind for kind, actor in optional.items() if has_devices or not isinstance(actor, ActorForDevices))

@@ -145,7 +145,6 @@ class MeshEntry(Struct):
         return Problem("interrupted", f"{name} stopped or restarted before it answered", "see `smeg-cli status`")
 
     def announcement(self) -> m.MeshAnnounced:
-        """The state of the mesh, for `status`."""
         state = "joining" if self.progress is MeshProgress.JOINING else "starting"
         if self.is_paused:
             state = "paused"

@@ -2,8 +2,8 @@
 
 A mesh is created, joined or read from disk, and its five actors are started together. If one of them fails, all five
 are restarted from the state on disk, while the interface stays up. When a membership ends, the interface is removed,
-the actors stop, and then the Store actor deletes the mesh. A paused mesh has neither actors nor an interface, but stays
-on disk.
+the actors stop, and then the Store actor deletes the mesh. While another daemon uses this node's keys, the meshes are
+paused: they have neither actors nor an interface, but stay on disk.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
+_NO_PORT = 0
 MAX_MESHES = 64
 PORTS_TRIED = 16
 LOAD_RETRY = 5.0
@@ -44,8 +45,6 @@ END_SHOWN_FOR = 7 * DAY
 
 
 class Meshes(dict[str, MeshEntry]):
-    """All meshes by id."""
-
     def __init__(self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems) -> None:
         super().__init__()
         self._runtime = runtime
@@ -53,7 +52,6 @@ class Meshes(dict[str, MeshEntry]):
         self._supervisor = supervisor
         self._problems = problems
         self.pause_reason: Problem | None = None
-        """Set while all meshes are paused."""
 
     def names(self) -> dict[str, str]:
         return {mesh: entry.stored.name for mesh, entry in self.items()}
@@ -79,8 +77,8 @@ class Meshes(dict[str, MeshEntry]):
         entropy = self._runtime.entropy
         wireguard, wall = new_secret(entropy), self._runtime.wall()
         taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
-        stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
-        self._add(MeshEntry(stored, MeshProgress.CREATING, None, [request_id]))
+        stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", _NO_PORT, entropy, wall, taken)
+        self._add(MeshEntry(stored, MeshProgress.CREATING, request_ids=[request_id]))
 
     def join(self, token: Token, *request_ids: int) -> MeshEntry:
         """Start the mesh of a token. Raises `LocalError`."""
@@ -89,8 +87,9 @@ class Meshes(dict[str, MeshEntry]):
             message = f"this node is already starting or joining {token.name}"
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
         wireguard = new_secret(self._runtime.entropy)
-        stored = StoredMesh(token.mesh, token.name, token.admin.root, "", 0, wireguard, ())
-        self._add(entry := MeshEntry(stored, MeshProgress.JOINING, token, [*request_ids]))
+        stored = StoredMesh(token.mesh, token.name, token.admin.root, "", _NO_PORT, wireguard, ())
+        entry = MeshEntry(stored, MeshProgress.JOINING, token, [*request_ids])
+        self._add(entry)
         return entry
 
     def _check_not_paused(self) -> None:
@@ -104,6 +103,7 @@ class Meshes(dict[str, MeshEntry]):
             raise LocalError("too-many-meshes", message, "leave another mesh first")
 
     def _add(self, entry: MeshEntry) -> None:
+        """Fill in the name of the mesh's interface, and start the mesh."""
         taken = {other.stored.interface for other in self.values()}
         entry.stored = replace(entry.stored, interface=interface_name(entry.stored.name, entry.stored.id, taken))
         self[entry.stored.id] = entry
@@ -128,7 +128,7 @@ class Meshes(dict[str, MeshEntry]):
     def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
         """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""
         former = _former_port(stored)
-        previous = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
+        previous = (stored.listen_port,) if stored.listen_port not in (_NO_PORT, former) else ()
         taken = {former, *previous}
         for other in self.values():
             if other.stored.id != stored.id:
@@ -223,7 +223,7 @@ class Meshes(dict[str, MeshEntry]):
     def stop(self, mesh: str, problem: Problem | None, now: float) -> None:
         """End the mesh on this node. `problem` is None if the node has left it."""
         entry = self.get(mesh)
-        # The `MeshStopped` that a pause causes comes back to Node, too.
+        # A pause also emits `MeshStopped` without a problem, which must not be taken for leaving.
         if entry is None or (problem is None and entry.is_paused) or entry.is_ending:
             return
         entry.advance(MeshEvent.END)
@@ -289,16 +289,16 @@ class Meshes(dict[str, MeshEntry]):
     def act(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
         for mesh, entry in self.items():
-            if entry.phase in (MeshPhase.STOPPING, MeshPhase.PAUSING):
+            is_taken_down = entry.phase in (MeshPhase.STOPPING, MeshPhase.PAUSING)
+            if is_taken_down:
                 self._remove_interface(entry, entry.deadline)
             if not self._supervisor.have_ended(entry.slots):
                 continue
             if entry.is_waiting and not schedule.is_due(entry.deadline):
                 continue
-            before = entry.phase
             if not entry.advance(MeshEvent.ACTORS_ENDED):
                 continue
-            if before in (MeshPhase.STOPPING, MeshPhase.PAUSING):
+            if is_taken_down:
                 self._supervisor.forget(entry.slots)
                 # The actors may have sent other messages after their own `MeshStopped`, or failed before they sent it.
                 out += [m.MeshStopped(mesh, entry.problem), *([entry.announcement()] if entry.is_paused else [])]
@@ -307,5 +307,5 @@ class Meshes(dict[str, MeshEntry]):
 
 
 def _former_port(stored: StoredMesh) -> int:
-    """The UDP port on which the interface with the mesh's previous key still listens; 0 for none."""
-    return stored.former.port if stored.former is not None else 0
+    """The UDP port on which the interface with the mesh's previous key still listens."""
+    return stored.former.port if stored.former is not None else _NO_PORT

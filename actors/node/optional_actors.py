@@ -72,11 +72,9 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
     if config.has_interfaces and config.container_dns:
         from actors.dns.container_actor import ContainerDnsActor
 
-        names = (config.dns_zone, upstream)
-        has_short_names = (bool(config.dns_address), bool(config.hosts_file))
-        actors[ActorKind.CONTAINER_DNS] = OptionalActor(
-            lambda _: ContainerDnsActor(runtime, *names), (*names, *has_short_names)
-        )
+        zone = config.dns_zone
+        inputs = (zone, upstream, bool(config.dns_address), bool(config.hosts_file))
+        actors[ActorKind.CONTAINER_DNS] = OptionalActor(lambda _: ContainerDnsActor(runtime, zone, upstream), inputs)
     dry_run = None if config.has_interfaces else DryRunRulesTable
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), dry_run))
     return actors

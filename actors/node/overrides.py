@@ -47,7 +47,6 @@ OVERRIDE_HANDLERS: dict[Command[Any, Any], Handler[Any, Any]] = {
 
 
 def with_overrides(config: Config) -> Config:
-    """Apply the saved overrides to the configuration from the file."""
     config = with_accepted_domains(replace(config, name=node_name.effective_name(config)))
     return replace(config, exit=read_exit_override(config.state_dir), shared=read_shares_file(config.state_dir))
 

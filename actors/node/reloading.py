@@ -70,7 +70,7 @@ class ReloadHandler:
 
     def apply_override(self, request: m.Request, now: float) -> list[Message]:
         """Execute and save a runtime override. Raises `LocalError`, and then nothing has changed."""
-        if self._factory.environment.for_config is None:
+        if self._is_simulated:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
         handler = OVERRIDE_HANDLERS[find(request.command, request.arguments)]
@@ -103,8 +103,12 @@ class ReloadHandler:
             save_accepted_domains(wanted, f"decline {domain}")
         return self._apply_domains(request_id, domain, wanted, now)
 
+    @property
+    def _is_simulated(self) -> bool:
+        return self._factory.environment.for_config is None
+
     def _check_not_simulated(self) -> None:
-        if self._factory.environment.for_config is None:
+        if self._is_simulated:
             raise LocalError("no-configuration", "a simulated host accepts no domains")
 
     def _saved_domains(self) -> dict[str, str]:
@@ -118,7 +122,7 @@ class ReloadHandler:
 
     def domain_state(self) -> list[Message]:
         """The state message with the accepted split DNS domains. A simulated host serves no DNS, and sends none."""
-        if self._factory.environment.for_config is None:
+        if self._is_simulated:
             return []
         return [m.DomainsAccepted(self._factory.config.domains_in_force(self._meshes.names()))]
 

@@ -79,23 +79,17 @@ class Supervisor:
         return self._children[slot].restart_at if slot in self._children else None
 
     def slot_of(self, actor_id: int) -> Slot | None:
-        """The slot of a running or stopping actor; otherwise None."""
         for slot, child in self._children.items():
             if child.address is not None and child.address.actor_id == actor_id:
                 return slot
         return None
 
     def states(self) -> tuple[m.ActorState, ...]:
-        """The actors as `status` shows them."""
-        return tuple(
-            m.ActorState(
-                short_name(slot),
-                "running" if child.restart_at is None else "restarting",
-                child.backoff.total,
-                child.last_error,
-            )
-            for slot, child in self._children.items()
-        )
+        states = []
+        for slot, child in self._children.items():
+            state = "running" if child.restart_at is None else "restarting"
+            states.append(m.ActorState(short_name(slot), state, child.backoff.total, child.last_error))
+        return tuple(states)
 
     def problems(self) -> list[Problem]:
         return [
@@ -179,7 +173,6 @@ class Supervisor:
         return self.ended(slot)
 
     def forget(self, slots: Iterable[Slot]) -> None:
-        """Drop these slots and their failure history."""
         for slot in slots:
             self._children.pop(slot, None)
 

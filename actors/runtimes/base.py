@@ -34,6 +34,7 @@ class Actor(Scheduled):
         self.name = f"{self.kind.value}@{mesh}" if mesh else self.kind.value
         self.address = runtime.address(self)
         self._inbox_turn = InboxTurn(self.address)
+        """Counts the messages of one batch: those that waited in the inbox when the batch began."""
         self._registry: ActorRegistry | None = None
         self._early_messages: list[Message] = []
         """Messages that came before the first `ActorRegistry`, without which this actor cannot send."""
@@ -56,10 +57,9 @@ class Actor(Scheduled):
     def close(self) -> None:
         """Close the actor's resources in this process. Called once, also after a failure."""
 
-    # The runtime calls `receive`, which calls the rest.
+    # The runtime calls `receive` until the actor has ended, and `receive` calls the rest.
 
     def receive(self, message: Message) -> None:
-        """Handle one message. The runtime calls this until the actor has ended."""
         try:
             self._receive(message, self.runtime.now())
         except Exception as failure:
@@ -80,18 +80,23 @@ class Actor(Scheduled):
                 self._early_messages.append(message)
             case _:
                 self._deliver(message, now)
-        if self._registry is not None:
-            if not self.address.waiting or self._inbox_turn.count_message():
-                self._inbox_turn.end()
-                out = self.settle(now)
-                self._report_problems()
-                self.emit(out)
-            self.address.arm(self.next_deadline())
+        if self._registry is None:
+            return
+        # `settle` runs the actor's timers and reports (`act`). To batch work, it waits until the inbox is empty, but
+        # for one batch of messages at most, so that an inbox that never empties cannot starve it.
+        is_batch_complete = self._inbox_turn.count_message() if self.address.waiting else True
+        if is_batch_complete:
+            self._inbox_turn.end()
+            out = self.settle(now)
+            self._report_problems()
+            self.emit(out)
+        self.address.arm(self.next_deadline())
 
     def _deliver(self, message: Message, now: float) -> None:
         if isinstance(message, MeshStopped):
             # The receivers forget this mesh's states, so after a rejoin even equal ones must be sent again.
-            self._states = {key: state for key, state in self._states.items() if key[1] != message.mesh}
+            states = self._states.items()
+            self._states = {(cls, mesh, source): each for (cls, mesh, source), each in states if mesh != message.mesh}
             self._reported_problems = {}
         self.emit(self.handle(message, now))
 
@@ -99,7 +104,6 @@ class Actor(Scheduled):
         self._finish(ActorStopped(self.name, self.address.actor_id))
 
     def fail(self, failure: Exception) -> None:
-        """Stop after an exception, and report it to the supervisor."""
         if isinstance(failure, SmegError):
             problem = failure.problem
         else:

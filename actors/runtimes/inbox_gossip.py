@@ -75,7 +75,8 @@ class WaitingGossip:
         for index, message in _newest_first(messages):
             if priority_of(message) is not Priority.LIVENESS:
                 continue
-            kind, members = (message.mesh, message.payload[:1]), _members(message)
+            kind = message.mesh, message.payload[:1]  # The first byte is the `PayloadKind`.
+            members = _members(message)
             newest = {member for member in members if (kind, member) not in seen}
             seen.update((kind, member) for member in newest)
             if not newest:

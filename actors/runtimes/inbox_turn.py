@@ -15,7 +15,6 @@ class InboxTurn:
         self._messages_left: int | None = None
 
     def end(self) -> None:
-        """Reset the count, because the actor now does its other work."""
         self._messages_left = None
 
     def count_message(self) -> bool:

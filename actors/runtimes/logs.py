@@ -36,7 +36,6 @@ class Handler(logging.StreamHandler[TextIO]):
 
 
 def log(level: str, event: str, fields: Mapping[str, object], failure: BaseException | None = None) -> None:
-    """Log one event, with the traceback of `failure` if there is one."""
     LOGGER.log(logging.getLevelNamesMapping()[level.upper()], event, exc_info=failure, extra={"fields": fields})
 
 
@@ -56,12 +55,8 @@ class TextLines(logging.Formatter):
 
 class JsonLines(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
-        line = {
-            **_fields(record),
-            "event": record.getMessage(),
-            "level": record.levelname.lower(),
-            "timestamp": _time(record),
-        }
+        level = record.levelname.lower()
+        line = {**_fields(record), "event": record.getMessage(), "level": level, "timestamp": _time(record)}
         if record.exc_info:
             line["exception"] = _redact(self.formatException(record.exc_info))
         return json.dumps(line, default=repr)

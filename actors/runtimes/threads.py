@@ -4,7 +4,7 @@ Pykka gives each actor a thread (`ActorThread`). The thread waits in one `epoll`
 deadline, and turns the last two into `Readable` and `Tick`.
 
 Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `INLINE_RUNNERS`
-run it inline, on their own thread, for a few messages. A lock keeps two threads from running one actor at the same
+run it inline, on their own thread, for a few messages. `_run_lock` keeps two threads from running one actor at the same
 time.
 """
 
@@ -28,9 +28,11 @@ from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
 
 MAX_WAIT = 3600.0  # seconds
+_AT_ONCE = 0.0
+"""A monotonic time that is always in the past."""
 INLINE_RUNNERS = frozenset({ActorKind.HEARTBEAT, ActorKind.PATHS})
-"""These actors never block, so they can defer waking the Gossip actor until they have handled their own messages. If it
-hangs on their thread, nothing more is lost, because they cannot work without it."""
+"""These actors never block, so they can defer waking the Gossip actor until they have handled their own messages. If
+Gossip hangs on their thread, nothing more is lost, because they cannot work without Gossip anyway."""
 MAX_INLINE_MESSAGES = 4
 """If more messages wait for Gossip, its own thread handles them."""
 
@@ -52,18 +54,17 @@ class ThreadInbox:
         self.alive = True
         self._actor = actor
         self._run_lock = threading.Lock()
-        """Held by the thread that runs the actor."""
         self._deadline = inf
         self._descriptors: tuple[int, ...] = ()
         self._epoll = select.epoll()
         self._eventfd: int | None = None
-        """An eventfd. None before the actor's start and after its end."""
+        """Wakes the actor's thread. None before the actor's start and after its end."""
         self._eventfd_lock = threading.Lock()
         self._lock = threading.Lock()
         """Guards the attributes below."""
         self._inbox = WaitingMessages()
-        self._sleeps_until = -inf
-        """When the actor's thread wakes up by itself. `-inf` while it is awake."""
+        self._sleeps_until: float | None = None
+        """When the actor's thread wakes up by itself. None while it is awake."""
         self._messages_taken = 0
         self._handling: tuple[str, int] | None = None
         """The type of the message in progress, and the CPU clock id of the thread that handles it."""
@@ -95,7 +96,7 @@ class ThreadInbox:
         if may_defer and _this_thread.deferred_gossip in (None, self):
             _this_thread.deferred_gossip = self
         else:
-            self.wake_by(0.0)
+            self.wake_by(_AT_ONCE)
 
     def arm(self, deadline: float | None) -> None:
         self._deadline = inf if deadline is None else deadline
@@ -116,7 +117,6 @@ class ThreadInbox:
         self._epoll.register(self._eventfd, select.EPOLLIN | select.EPOLLET)
 
     def run(self) -> None:
-        """Run the actor on this thread until it has ended."""
         assert self._eventfd is not None, "the inbox is open"
         _this_thread.runs_gossip_inline = self._actor.kind in INLINE_RUNNERS
         while self.alive:
@@ -139,14 +139,14 @@ class ThreadInbox:
                 self._handle_waiting()
             finally:
                 self._run_lock.release()
-        self.wake_by(self._deadline if self.alive and not self.waiting else 0.0)
+        self.wake_by(self._deadline if self.alive and not self.waiting else _AT_ONCE)
 
     def wake_by(self, at: float) -> None:
         """Wake the actor's thread, unless it will look at the inbox and the deadline by this time anyway."""
         with self._lock:
-            if at >= self._sleeps_until:
+            if self._sleeps_until is None or self._sleeps_until <= at:
                 return
-            self._sleeps_until = -inf
+            self._sleeps_until = None
         # Write outside `_lock`, on which the woken thread would block at once.
         with self._eventfd_lock:
             if self._eventfd is not None:
@@ -155,11 +155,12 @@ class ThreadInbox:
     def _wait(self) -> list[tuple[int, int]]:
         """Wait for a message, a descriptor or the deadline. Returns the events of `epoll`."""
         with self._lock:
-            until = self._sleeps_until = self._deadline if self.alive and not self._inbox else -inf
-        seconds = min(until - time.monotonic(), MAX_WAIT)
+            is_idle = self.alive and not self._inbox
+            until = self._sleeps_until = self._deadline if is_idle else None
+        seconds = 0.0 if until is None else min(until - time.monotonic(), MAX_WAIT)
         ready = self._epoll.poll(max(0.0, seconds)) if seconds > 0 or self._descriptors else []
         with self._lock:
-            self._sleeps_until = -inf
+            self._sleeps_until = None
         return ready
 
     def _add_events(self, ready: list[tuple[int, int]]) -> None:
@@ -178,7 +179,7 @@ class ThreadInbox:
             if (gossip := _this_thread.deferred_gossip) is not None:
                 # This thread has more work of its own, so wake the Gossip actor's thread after all.
                 _this_thread.deferred_gossip = None
-                gossip.wake_by(0.0)
+                gossip.wake_by(_AT_ONCE)
             with self._lock:
                 if not self.alive or not self._inbox:
                     return

@@ -26,8 +26,6 @@ from smeg.messages import FactsChanged, Tick
 
 WALL_START = 1_800_000_000
 """The Unix time at virtual time 0."""
-
-
 MAX_EVENTS_AT_ONCE = 1_000_000
 """Events at one instant that count as a livelock. The limit is high, because ten thousand nodes may start at once."""
 
@@ -46,9 +44,9 @@ class VirtualInbox:
     """The mailbox and the timer of one actor. Implements `address.Address`."""
 
     __slots__ = (
+        "_awaits_cpu",
         "_deadline",
         "_host",
-        "_is_busy",
         "_is_tick_waiting",
         "_scheduled",
         "_timer",
@@ -72,10 +70,9 @@ class VirtualInbox:
         """When the runtime next calls `_fire` for this inbox, by the same clock."""
         self._scheduled = False
         """Whether this inbox is in the runtime's ready list."""
-        self._is_busy = False
-        """Whether the actor waits for the simulated CPU."""
+        self._awaits_cpu = False
         self._is_tick_waiting = False
-        """Only tracked with a simulated CPU. Without one, no timer fires before the last tick is handled."""
+        """Whether a `Tick` is queued. Without a simulated CPU it stays False, since ticks are handled at once."""
         self._waiting = WaitingMessages()
 
     @property
@@ -98,14 +95,14 @@ class VirtualInbox:
             self._schedule()
 
     def _schedule(self) -> None:
-        if not self._is_busy and not self._host.stopped:
+        if not self._awaits_cpu and not self._host.stopped:
             self._scheduled = True
             self._host.runtime._ready.append(self)
 
     def _wait_for_cpu(self, processor: Processor) -> None:
         wait = processor.wait_of(self.actor)
-        self._is_busy = wait > 0
-        if self._is_busy:
+        self._awaits_cpu = wait > 0
+        if self._awaits_cpu:
             self._host.runtime.call(self._host.runtime.time + wait, self._wait_for_cpu, processor)
         elif not self._scheduled and self._waiting:
             self._schedule()
@@ -149,15 +146,16 @@ class VirtualInbox:
     def step(self) -> None:
         """Let the actor handle one message."""
         if self.alive:
-            message = self._waiting.take()
-            if self._host.runtime.tracing:
-                self._host.runtime._add_to_trace(self._host.name, self.actor.name, message)
-            if self._host.runtime.recorder is not None:
-                self._host.runtime.recorder(self._host.name, self.actor.name, message)
-            if (processor := self._host.processor) is None:
+            message, host = self._waiting.take(), self._host
+            if host.runtime.tracing:
+                host.runtime._add_to_trace(host.name, self.actor.name, message)
+            if host.runtime.recorder is not None:
+                host.runtime.recorder(host.name, self.actor.name, message)
+            if (processor := host.processor) is None:
                 self.actor.receive(message)
             else:
-                self._is_tick_waiting &= type(message) is not Tick
+                if type(message) is Tick:
+                    self._is_tick_waiting = False
                 processor.handled(self.actor, message)
                 self.actor.receive(message)
                 self._wait_for_cpu(processor)
@@ -183,7 +181,6 @@ class VirtualHost:
         self._inboxes: list[VirtualInbox] = []
         self._entropy: Random | None = None
         self._generator_count = 0
-        """The number of random generators made so far. It gives each a seed of its own."""
 
     def now(self) -> float:
         return (self.runtime.time - self.offset) * self.rate
@@ -248,7 +245,6 @@ class VirtualHost:
         self.runtime._ready[:] = [inbox for inbox in self.runtime._ready if inbox._host is not self]
 
     def resume(self) -> None:
-        """Continue, like SIGCONT."""
         self.stopped = False
         for inbox in self._inboxes:
             if inbox._waiting and not inbox._scheduled:
@@ -279,7 +275,7 @@ class VirtualRuntime:
         self._random = Random(f"{seed}/order").random
         self._ready: list[VirtualInbox] = []
         self._events: list[tuple[float, int, Callable[[Any], None], Any]] = []
-        """A heap: the time, a number that grows with every event, a function, and its argument."""
+        """A min-heap of (time, sequence number, function, argument). Plain tuples are the fastest."""
         self._event_numbers = itertools.count()
         self._trace = blake2b(digest_size=16)
 
@@ -326,9 +322,8 @@ class VirtualRuntime:
             else:
                 events_at_once += 1
                 if events_at_once > MAX_EVENTS_AT_ONCE:
-                    raise RuntimeError(
-                        f"time stands still at {self.time:.3f} s, seed {self.seed}: a deadline lies in the past"
-                    )
+                    instant = f"{self.time:.3f} s, seed {self.seed}"
+                    raise RuntimeError(f"time stands still at {instant}: a deadline lies in the past")
             call(argument)
 
     def _drain(self) -> None:
@@ -336,13 +331,13 @@ class VirtualRuntime:
         ready, random = self._ready, self._random
         while ready:
             count = len(ready)
-            at = int(random() * count) if count > 1 else 0
-            inbox = ready[at]
+            index = int(random() * count) if count > 1 else 0
+            inbox = ready[index]
             inbox.step()
             self.delivered += 1
-            if inbox._is_busy or not inbox._waiting:
+            if inbox._awaits_cpu or not inbox._waiting:
                 inbox._scheduled = False
-                ready[at] = ready[-1]
+                ready[index] = ready[-1]  # Swap-remove, in constant time.
                 ready.pop()
             if self.failures:
                 name, failure = self.failures.pop()

@@ -120,7 +120,6 @@ def check_services(services: list[Service]) -> None:
 
 
 def optional_label(value: str | None) -> str:
-    """A DNS label, or "" if the value is empty or `none`."""
     return "" if _is_none(value) else label(value)
 
 

@@ -45,7 +45,7 @@ class Config(FileConfig):
     exit: ExitOverride = field(default_factory=ExitOverride)
     """The runtime override of `smeg-cli exit`, which beats `accept_defaults` and `advertise_defaults`."""
     shared: LocalShares = field(default_factory=LocalShares)
-    """The subnets shared with `smeg-cli share`, in addition to `advertise`. `shared_in_force` adds the key `share`."""
+    """The subnets that this node routes because of `smeg-cli share`. `shared_in_force` adds the key `share`."""
     token: Secret | None = field(default=None, repr=False, kw_only=True)
     """The text in `SMEG_TOKEN`. It takes precedence over `token_file`."""
     accepted: Mapping[str, str] = field(default_factory=dict, kw_only=True)
@@ -53,7 +53,6 @@ class Config(FileConfig):
 
     @property
     def control_socket(self) -> Path:
-        """The socket on which the daemon listens for the command line."""
         return control_socket(self.runtime_dir)
 
     @property
@@ -102,13 +101,12 @@ class Config(FileConfig):
         for mesh, name in meshes.items():
             for domain in (entry_for_mesh(self.meshes, mesh, name) or {}).get("accept_names", self.accept_names):
                 claimants.setdefault(domain, set()).add(mesh)
-        return {domain: min(ids) for domain, ids in claimants.items() if len(ids) == 1}
+        return {domain: ids.pop() for domain, ids in claimants.items() if len(ids) == 1}
 
     def domains_in_force(self, meshes: Mapping[str, str]) -> dict[str, str]:
         """All accepted domains, each with the id of its mesh. `acceptNames` takes precedence over `name accept`."""
-        return {domain: mesh for domain, mesh in self.accepted.items() if mesh in meshes} | self.configured_domains(
-            meshes
-        )
+        by_command = {domain: mesh for domain, mesh in self.accepted.items() if mesh in meshes}
+        return by_command | self.configured_domains(meshes)
 
     def for_mesh(self, mesh: str, name: str) -> Config:
         """The configuration with the overrides for the mesh that has this id and name."""
@@ -122,12 +120,11 @@ class Config(FileConfig):
 
     @property
     def routes(self) -> RoutePolicy:
-        """The routing policy: the defaults, and the overrides of each mesh."""
         exit_settings, shared = self.exit_in_force, self.shared_in_force
         is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer
         advertised = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
         meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
-        shard_bits = self.shards.bit_length() - 1
+        shard_bits = self.shards.bit_length() - 1  # log2, since `shards` is a power of two.
         both_ways = shared.both_ways
         return RoutePolicy(
             frozenset(advertised),
@@ -175,7 +172,6 @@ def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:
 
 
 def default_text(key: Key) -> str:
-    """A key's default in words."""
     if key.default:
         return key.default
     value = next(f.default for f in fields(Config) if f.name == key.field)
@@ -215,7 +211,7 @@ def parse(text: str, source: str, base: Config | None = None) -> Config:
 
     Raises `LocalError` (`bad-configuration`) with one line for each error: `FILE:LINE: key: what; expected …`.
     """
-    base = defaults("node", True, {}) if base is None else base
+    base = defaults("node", root=True, environ={}) if base is None else base
     parsed = _read_cached(text)
     config = replace(base, **parsed.values, meshes={**base.meshes, **parsed.meshes})
     if config.state_dir == config.runtime_dir:

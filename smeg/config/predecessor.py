@@ -52,8 +52,6 @@ _SMEGMESH_ONLY_KEYS = {*_KEYS, MESHES} - {
 
 @dataclass(frozen=True, slots=True)
 class TranslatedKey:
-    """The result for one key of the predecessor's file."""
-
     line: int
     key: str
     value: str
@@ -87,15 +85,13 @@ def translate(text: str) -> Translation:
     rows = []
     for line, name, node in _entries(_parse_mapping(text)):
         row = TranslatedKey(line, name, _display_value(node), *_translate_key(name, node))
-        target = row.now.partition(":")[0]
-        if target and target in settings:
+        target, _, _ = row.now.partition(":")
+        if target in settings:
             row = TranslatedKey(line, name, row.value, "", f"{target} is already set")
         elif target:
             settings[target] = row.now
         rows.append(row)
-    order = {key.name: index for index, key in enumerate(KEYS)}
-    lines = [settings[name] for name in sorted(settings, key=lambda name: order[name])]
-    return Translation(tuple(rows), "".join(f"{line}\n" for line in lines))
+    return Translation(tuple(rows), "".join(f"{settings[key.name]}\n" for key in KEYS if key.name in settings))
 
 
 def _translate_key(name: str, node: Node) -> tuple[str, str]:
@@ -138,6 +134,7 @@ def _scalar_text(node: Node) -> str | None:
 
 
 def _display_value(node: Node) -> str:
+    """A scalar as `short_repr` shows it, without the quotes."""
     return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else describe_node(node)
 
 

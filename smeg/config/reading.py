@@ -24,8 +24,6 @@ _EXPECTED_MESHES = "a mapping: a mesh's name or id, then its own keys"
 
 
 class _AllowedKeys:
-    """The keys that are allowed in one mapping."""
-
     def __init__(self, keys: Iterable[Key], *other: str) -> None:
         self.keys = {key.name: key for key in keys}
         self.normalised = {re.sub("[-_]", "", name).lower(): name for name in (*self.keys, *other)}
@@ -37,18 +35,16 @@ _PER_MESH = _AllowedKeys(PER_MESH_KEYS)
 
 
 class ParsedFile(YamlReader):
-    """The parsed text: `values` by field of `Config`, per-mesh overrides in `meshes`, and errors in `mistakes`."""
+    """The parsed text: `values` by field of `Config`, per-mesh overrides in `meshes`, and errors in `mistakes`.
+    `lines`, `mesh_lines` and `lines_in_mesh` have the line numbers of keys, meshes and the keys of each mesh."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
         self.values: dict[str, Any] = {}
         self.meshes: dict[str, dict[str, Any]] = {}
         self.lines: dict[str, int] = {}
-        """The line of each key."""
         self.mesh_lines: dict[str, int] = {}
-        """The line of each mesh."""
         self.lines_in_mesh: dict[str, dict[str, int]] = {}
-        """The line of each key of each mesh."""
         self._suggestions_left = _MAX_SUGGESTIONS
         root = self._root(MAX_FILE_LENGTH, _EXPECTED_SYNTAX)
         if root is not None:

@@ -1,7 +1,7 @@
 """Validates and converts configuration values, with one function for each type.
 
 A validator (`Check`) gets the text that the user wrote, or None for an empty value, and raises `ValueError`. The
-message is printed after the name of the key, so it often begins with "is".
+message is printed between the name of the key and the expected type, so "is 'x'" can be a complete message.
 """
 
 from __future__ import annotations
@@ -54,12 +54,9 @@ class HostPort:
 
 
 def public_endpoint(text: str) -> HostPort:
-    """Read an endpoint: `2001:db8::1`, `[2001:db8::1]:51800`, `192.0.2.1`, `host.example:51800`, …
-
-    Raises `ValueError` that says what is wrong.
-    """
+    """Read an endpoint: `2001:db8::1`, `[2001:db8::1]:51800`, `192.0.2.1` or `host.example:51800`."""
     found = host_and_port(text)
-    if _is_address(found.host):
+    if _looks_like_address(found.host):
         address = ip_address(found.host)
         if address.is_unspecified or address.is_multicast or address.is_link_local:
             raise ValueError(f"{short_repr(found.host)} is not an address that others can reach")
@@ -67,7 +64,7 @@ def public_endpoint(text: str) -> HostPort:
 
 
 def host_and_port(text: str) -> HostPort:
-    """Like `public_endpoint`, but accepts any address. Raises `ValueError` that says what is wrong."""
+    """Like `public_endpoint`, but accepts any address."""
     if text.count(":") > 1 and not text.startswith("["):
         return HostPort(str(address(text)))
     found = _ENDPOINT.fullmatch(text)
@@ -75,39 +72,39 @@ def host_and_port(text: str) -> HostPort:
         scheme, slashes, after_scheme = text.partition("://")
         suggestion = f" (write it without {scheme}://)" if slashes and after_scheme else ""
         raise ValueError(f"{short_repr(text)} is not an endpoint{suggestion}")
-    port = found["port6"] or found["port"]
-    if port is not None and not 1 <= int(port) <= 65535:
+    digits = found["port6"] or found["port"]
+    port = int(digits) if digits else None
+    if port is not None and not 1 <= port <= 65535:
         raise ValueError(f"{short_repr(text)} has a port out of range")
     if found["v6"] is not None:
         if ":" not in found["v6"]:
             raise ValueError(f"{short_repr(text)} has brackets, but no IPv6 address in them")
-        return HostPort(str(address(found["v6"])), int(port) if port else None)
+        return HostPort(str(address(found["v6"])), port)
     host = found["host"]
-    if _is_address(host):
+    if _looks_like_address(host):
         host = str(address(host))
     else:
         # Names here are always fully qualified, so a trailing dot adds nothing.
         host = host.lower().removesuffix(".")
         if len(host) > 253 or not all(_LABEL.fullmatch(part) for part in host.split(".")):
             raise ValueError(f"{short_repr(text)} is neither an address nor a host name")
-    return HostPort(host, int(port) if port else None)
+    return HostPort(host, port)
 
 
-def _is_address(host: str) -> bool:
+def _looks_like_address(host: str) -> bool:
     return ":" in host or re.fullmatch(r"[0-9.]+", host) is not None
 
 
 def address(text: str) -> IPv4Address | IPv6Address:
-    """Read an IP address, with or without brackets. Raises `ValueError` that says what is wrong."""
+    """Read an IP address, with or without brackets."""
     bare = text[1:-1] if text.startswith("[") and text.endswith("]") else text
     try:
         found = ip_address(bare)
     except ValueError:
         raise ValueError(f"{short_repr(text)} is not an IP address{_address_suggestion(bare)}") from None
     if isinstance(found, IPv6Address) and found.scope_id is not None and not found.is_link_local:
-        raise ValueError(
-            f"{short_repr(text)} has the zone %{found.scope_id}, which only this host knows (leave it out)"
-        )
+        scope = found.scope_id
+        raise ValueError(f"{short_repr(text)} has the zone %{scope}, which only this host knows (leave it out)")
     return found
 
 
@@ -117,7 +114,7 @@ def _address_suggestion(text: str) -> str:
         decimal = ".".join(str(int(part)) for part in text.split("."))
         return f", as a part of it begins with 0 (did you mean {decimal}?)"
     before, _, last = text.rpartition(":")
-    if last.isdecimal() and len(last) == 5:
+    if last.isdecimal() and len(last) == 5:  # Too long for a group of an IPv6 address, so probably a port.
         return f" (did you mean [{before}]:{last}?)"
     return ""
 
@@ -149,7 +146,6 @@ def folder(value: str | None) -> Path:
 
 
 def optional_file(value: str | None) -> str:
-    """An absolute path, or "" if the value is empty or `none`."""
     return "" if value in ("", "none") else str(folder(value))
 
 
@@ -184,7 +180,7 @@ def zone(value: str | None) -> str:
     """A DNS zone that this host may serve, without leading or trailing dots."""
     text = text_line(value).strip(".")
     found = ".".join(dns_labels.label(each) for each in text.split("."))
-    why = _RESERVED_ZONES.get(found.rpartition(".")[2])
+    why = _RESERVED_ZONES.get(found.split(".")[-1])
     if why and not f".{found}".endswith(_HOME_ZONE):
         raise ValueError(f"is {short_repr(text)}, {why}")
     return found
@@ -241,7 +237,6 @@ def endpoint(value: str | None) -> HostPort:
 
 
 def prefix_to_advertise(value: str | None) -> IPv6Network:
-    """An IPv6 prefix, except the default route."""
     found = prefix(normalised_text(value))
     if found.prefixlen == 0:
         raise ValueError("is the default route; use advertiseDefaults for that")
@@ -249,22 +244,19 @@ def prefix_to_advertise(value: str | None) -> IPv6Network:
 
 
 def prefix(text: str) -> IPv6Network:
-    """Read an IPv6 prefix, such as `2001:db8::/32`. Raises `ValueError` that says what is wrong."""
+    """Read an IPv6 prefix, such as `2001:db8::/32`."""
+    shown = short_repr(text)
     if "/" not in text:
         # A bare address would be parsed as a /128, which is rarely intended.
-        raise ValueError(
-            f"is {short_repr(text)}, which has no length (2001:db8::/32 has one; a single address ends in /128)"
-        )
+        raise ValueError(f"is {shown}, which has no length (2001:db8::/32 has one; a single address ends in /128)")
     if "%" in text:
-        raise ValueError(f"is {short_repr(text)}, which has a zone (leave out % and what follows it, up to the /)")
+        raise ValueError(f"is {shown}, which has a zone (leave out % and what follows it, up to the /)")
     try:
         return IPv6Network(text)
     except ValueError:
         if _is_ipv4(text):
-            raise ValueError(
-                f"is {short_repr(text)}, which is an IPv4 network (`smeg-cli share` offers these)"
-            ) from None
-        raise ValueError(f"is {short_repr(text)}{_prefix_suggestion(text)}") from None
+            raise ValueError(f"is {shown}, which is an IPv4 network (`smeg-cli share` offers these)") from None
+        raise ValueError(f"is {shown}{_prefix_suggestion(text)}") from None
 
 
 def granted_prefix(text: str) -> IPv4Network | IPv6Network:
@@ -313,7 +305,8 @@ def listening_endpoint(value: str | None) -> HostPort:
     if value and value.strip().isdecimal():
         return HostPort("127.0.0.1", _check_range(notation.whole_number(value), 0, 65535))
     text = normalised_text(value)
-    return _require_address_and_port(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
+    with_host = re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)  # `*:PORT` and `:PORT` become `[::]:PORT`.
+    return _require_address_and_port(host_and_port(with_host), value)
 
 
 def dns_server(value: str | None) -> HostPort:
@@ -323,8 +316,7 @@ def dns_server(value: str | None) -> HostPort:
 
 
 def _require_address_and_port(found: HostPort, value: str | None) -> HostPort:
-    """Check that an endpoint has a port, and an address instead of a name."""
-    if not _is_address(found.host):
+    if not _looks_like_address(found.host):
         raise ValueError(f"is {short_repr(value)}, which is not an IP address")
     if found.port is None:
         raise ValueError(f"is {short_repr(value)}, which has no port")

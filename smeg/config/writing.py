@@ -35,17 +35,15 @@ def value_text(value: Any) -> str:
             return value_text(value.fields())
         case dict():
             return f"{{{', '.join(f'{name}: {value_text(item)}' for name, item in value.items())}}}"
-        case list():
-            return value_text(tuple(value))
         case bool():
             return "true" if value else "false"
         case int():
             return str(value)
         case float():
             return f"{value:g}"
-        case tuple() if len(value) == 1:
+        case tuple() | list() if len(value) == 1:
             return value_text(value[0])
-        case tuple():
+        case tuple() | list():
             return f"[{', '.join(value_text(item) for item in value)}]"
         case _:
             text = str(value)
@@ -62,9 +60,8 @@ def commented_template(config: Config) -> str:
     ]
     parts += [_commented_key(key, config) for key in KEYS]
     names = ", ".join(key.name for key in PER_MESH_KEYS)
-    parts.append(
-        f"{_comment(f'Different values for single meshes, by name or id. It can contain {names}.')}#{MESHES}: {{}}\n"
-    )
+    about_meshes = _comment(f"Different values for single meshes, by name or id. It can contain {names}.")
+    parts.append(f"{about_meshes}#{MESHES}: {{}}\n")
     return "\n".join(parts)
 
 
@@ -98,6 +95,7 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     keys = parsed.lines_in_mesh.get(mesh, {})
 
     def indent(siblings: Mapping[str, int], default: str) -> str:
+        """The indentation of the first of the keys with these line numbers (from 1), or `default` without any."""
         widths = (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values())
         return " " * next(widths, len(default))
 
@@ -109,7 +107,8 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
         lines.insert(parsed.mesh_lines[mesh], inner + line)
     else:
         at = parsed.lines.get(MESHES, len(lines) + 1) - 1
-        if at == len(lines) or lines[at].replace(" ", "") == f"{MESHES}:{{}}":
+        is_missing_or_empty = at == len(lines) or lines[at].replace(" ", "") == f"{MESHES}:{{}}"
+        if is_missing_or_empty:
             lines[at : at + 1] = [f"{MESHES}:"]
         lines[at + 1 : at + 1] = [f"{outer}{value_text(mesh)}:", inner + line]
     return "\n".join([*lines, ""])

@@ -99,8 +99,9 @@ def scalar(node: ScalarNode) -> str | None:
         tagged = f"{node.tag.removeprefix('tag:yaml.org,2002:')} {node.value}".strip()
         raise ValueError(f"is {short_repr(tagged)}, whose ! has a special meaning in YAML (put quotes around it)")
     text = str(node.value)
-    bare = with_straight_quotes(text)
-    if node.style is None and len(text) > 1 and bare != text and bare[0] == bare[-1] and bare[0] in "'\"":
+    straight = with_straight_quotes(text)
+    has_typographic = node.style is None and straight != text
+    if has_typographic and len(text) > 1 and straight[0] == straight[-1] and straight[0] in "'\"":
         # The text is in typographic quotes, which mean nothing to YAML.
         text = text[1:-1]
     if mistake := encoding_problem(text):

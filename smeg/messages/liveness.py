@@ -28,11 +28,9 @@ class LivenessChanged(Struct, frozen=True):
     @property
     def offline(self) -> frozenset[NodeKey]:
         """The members with which this node does not gossip."""
-        return (
-            interned(self.pruned | self.down | self.timed_out_peers)
-            if self.down or self.timed_out_peers
-            else self.pruned
-        )
+        if not self.down and not self.timed_out_peers:
+            return self.pruned
+        return interned(self.pruned | self.down | self.timed_out_peers)
 
 
 class DeadSinceChanged(Struct, frozen=True):

@@ -1,4 +1,7 @@
-"""Declares the messages about the path (direct, relayed or over TCP) to each member, and whether it works."""
+"""Declares the messages about the path (direct, relayed or over TCP) to each member, and whether it works.
+
+A tunnel is "silent" if it does not answer. Default paths follow from the members; all others are negotiated.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +74,7 @@ class Ipv4MtusChanged(Struct, frozen=True):
 
 
 class PathsChanged(Struct, frozen=True):
-    """The negotiated paths. They override the default paths, which every node computes from the list of members."""
+    """The negotiated paths, which override the default paths."""
 
     mesh: str
     agreements: Mapping[NodeKey, Agreement] = field(default_factory=dict)
