@@ -27,7 +27,6 @@ from smeg.routing.advertisement_labels import annex_bodies as bodies_of_advertis
 from smeg.routing.received_advertisements import RESTART_DELAY
 
 MIN_INTERVAL = 0.1
-"""Seconds between two publications."""
 CONFLICT_DELAY = 1.0
 """Seconds to wait after seeing a newer annex of this node that this daemon did not sign. A second daemon may run with a
 copy of the state, and the two must not race."""
@@ -63,10 +62,8 @@ class OwnAnnexes:
         self._replicated: Mapping[str, Annex] = {}
         """This node's annexes as the local replica of the mesh's documents has them."""
         self.has_changes = False
-        """Whether anything has changed since the last `sign_if_changed`."""
         self._publish_at = 0.0
         self._left_out = 0
-        """The number of advertisements that did not fit."""
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
@@ -82,12 +79,14 @@ class OwnAnnexes:
         """Merge this node's annexes from the replica. Returns whether any is newer than what this daemon has signed."""
         before = self._replicated
         self._replicated = message.facts.annexes.get(self._node, {})
-        if self._writer is None or self._replicated is before or not self._writer.merge(self._replicated.values()):
+        if self._writer is None or self._replicated is before:
             return False
-        self.has_changes = True
-        self._publish_at = max(self._publish_at, now + CONFLICT_DELAY)
-        self._resume_evictions(self._writer)
-        return True
+        has_newer = self._writer.merge(self._replicated.values())
+        if has_newer:
+            self.has_changes = True
+            self._publish_at = max(self._publish_at, now + CONFLICT_DELAY)
+            self._resume_evictions(self._writer)
+        return has_newer
 
     def _resume_evictions(self, writer: AnnexWriter) -> None:
         """Restore the list of devices that this node has evicted, which is stored only in its annex."""
@@ -103,6 +102,7 @@ class OwnAnnexes:
             self.has_changes = True
 
     def fits(self, label: str, body: bytes) -> bool:
+        """Whether this body is small enough for an annex, even with the longest counter."""
         try:
             seal_annex(self._mesh, self._node, label, MAX_COUNTER, body, self._identity)
         except LocalError:
@@ -122,7 +122,6 @@ class OwnAnnexes:
         return self._publish_at if self.has_changes and self._routing_state is not None else None
 
     def sign_if_changed(self, now: float) -> tuple[bytes, ...]:
-        """Sign the annexes that differ from the published ones."""
         advertised = self._routing_state
         assert self._writer is not None and advertised is not None
         self.has_changes = False
@@ -138,7 +137,6 @@ class OwnAnnexes:
         return documents
 
     def problems(self) -> list[Problem]:
-        """The advertisements and annexes that could not be published."""
         problems = list(self._writer.problems) if self._writer is not None else []
         if self._left_out:
             message = f"this node has too many routes to advertise in the mesh: {self._left_out} are left out"
@@ -209,14 +207,11 @@ class AnnexWriter:
         self.problems = []
         for label, body in bodies.items():
             try:
-                self._check(label, body)
+                if self.body(label) != body:
+                    # A trial signature with the longest counter checks the label and the size.
+                    seal_annex(self._mesh, self._record.certified.node, label, MAX_COUNTER, body, self._identity)
             except LocalError as error:
                 self.problems.append(error.problem)
             else:
                 wanted[label] = body
         return wanted
-
-    def _check(self, label: str, body: bytes) -> None:
-        """Raise `LocalError` if this body cannot be written as an annex."""
-        if self.body(label) != body:
-            seal_annex(self._mesh, self._record.certified.node, label, MAX_COUNTER, body, self._identity)

@@ -65,7 +65,7 @@ def create_mesh(
         raise LocalError("bad-name", message, f"a name is {LABEL_RULE}")
     check_clock(wall)
     root, admin = _new_root(entropy, routed), new_secret(entropy)
-    grant = Grant(Role.PEER, ALL_PREFIXES, True, wall + ADMIN_CERTIFICATE_LIFETIME)
+    grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
     admin_certificate = new_admin(root, node_key(admin), wall, grant)
     mesh, node = mesh_id(node_key(root)), node_key(identity)
     proof = prove_keys(mesh, node, wireguard, curve)
@@ -123,11 +123,7 @@ class Authority:
         return self._stored.root_seed is not None
 
     def is_admin(self) -> bool:
-        try:
-            self.admin()
-        except LocalError:
-            return False
-        return True
+        return self.has_root() or self._admin_key() is not None
 
     def require_admin(self) -> None:
         """Raise `LocalError` (`not-an-admin`) unless this node can sign as an admin."""
@@ -135,6 +131,15 @@ class Authority:
 
     def admin(self) -> tuple[AdminCertificate, Secret]:
         """The admin certificate and the key with which this node signs. Raises `LocalError` (`not-an-admin`)."""
+        if (found := self._admin_key()) is not None:
+            return found
+        if self.has_root():
+            return self.root()
+        hint = f"run this on an admin's machine; `smeg-cli admin list {self._stored.name}` lists all admins"
+        raise LocalError("not-an-admin", f"this node is not an admin of {self._stored.name}", hint)
+
+    def _admin_key(self) -> tuple[AdminCertificate, Secret] | None:
+        """The dedicated admin key or the identity key with its certificate, if either is that of an admin."""
         seeds = [seed for seed in (self._stored.admin_seed, self._identity) if seed is not None]
         certificates = list(self._admins or ())
         if self._admins is None:
@@ -146,13 +151,9 @@ class Authority:
             for certificate in reversed(certificates):
                 if certificate.key == key:
                     return certificate, seed
-        if self._stored.root_seed is not None:
-            return self.root()
-        hint = f"run this on an admin's machine; `smeg-cli admin list {self._stored.name}` lists all admins"
-        raise LocalError("not-an-admin", f"this node is not an admin of {self._stored.name}", hint)
+        return None
 
     def require_root(self) -> None:
-        """Raise `LocalError` (`no-root-key`) unless the root key is on this node."""
         self.root()
 
     def root(self) -> tuple[AdminCertificate, Secret]:

@@ -31,9 +31,7 @@ REQUEST_INTERVAL_SECONDS = 0.5
 """Certificates are requested round-robin at this interval, because hosts rate-limit unauthenticated connections."""
 MAX_CANDIDATES = 32
 MAX_CERTIFICATES = 4096
-"""The limit for the certificates from one host."""
 MAX_FAILURES = 16
-"""The limit for the endpoints that an error message names."""
 
 
 class _Candidate(Struct):
@@ -55,7 +53,6 @@ class BootstrapSearch:
         self._candidates: dict[bytes, _Candidate] = {}
         """By CURVE key."""
         self._queue: deque[bytes] = deque()
-        """The keys of the candidates, in round-robin order."""
         self._verified: set[bytes] = set()
         self.failures: dict[Endpoint, str] = {}
 

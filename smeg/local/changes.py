@@ -38,7 +38,6 @@ class Change(Struct, Generic[R], frozen=True, kw_only=True):
     """The documents and files that a command or a timer saves. If there are none, only the response is sent."""
 
     documents: tuple[bytes, ...] = ()
-    """Signed documents to save and publish."""
     files: StoredMesh | None = None
     """The new contents of the mesh's files."""
     response: R | None = None
@@ -60,7 +59,6 @@ class _PendingChange(Struct):
     """Sent if the change succeeds."""
     send_at: float = 0.0
     failure: Problem | None = None
-    """The error of the last failed write."""
 
 
 class Committer:
@@ -153,9 +151,8 @@ class Committer:
         # A repeated change writes the current files, so that it does not undo a later change.
         return m.SaveMesh(replace(self.stored, documents=documents), number, forget_root)
 
-    # Responses of the Store and Membership actors. A change that was repeated may get several.
-
     def saved(self, number: int, now: float) -> list[Message]:
+        """Publish a change that the store has written. A change that was repeated may get several responses."""
         pending = self._pending.pop(number, None)
         if pending is None:
             return []
@@ -170,6 +167,7 @@ class Committer:
         publish = publish or [m.Publish(self.stored.id, documents)]
         if pending.change.blocks_commands:
             self._being_published.add(number)
+            # Only a `Publish` with a number is confirmed, and the last one covers the others.
             publish[-1] = replace(publish[-1], number=number)
         return [*publish, *follow_ups]
 

@@ -19,15 +19,12 @@ ROUND_TRIPS = 6
 RETRANSMIT_AFTER = 1.0
 """Seconds until the first retransmission of the request. The interval doubles."""
 JOIN_GIVE_UP_AFTER = 20.0
-"""Seconds until the join fails."""
 MAX_JOIN_SECONDS = 50.0
 """The limit in seconds to which a slow link can extend the join."""
 UNANSWERED = "connected, but the request to join got no answer"
 
 
 class ContactAttempts:
-    """Times are monotonic seconds."""
-
     def __init__(self, token: Token, now: float) -> None:
         self._token = token
         self._contacts = list(token.contacts)
@@ -52,7 +49,6 @@ class ContactAttempts:
 
     @property
     def contact(self) -> Contact:
-        """The contact that is being asked."""
         return self._contacts[self._index]
 
     def is_asking(self, curve: bytes) -> bool:
@@ -60,10 +56,10 @@ class ContactAttempts:
 
     def add_found(self, contact: Contact, now: float) -> None:
         """Add a peer from a bootstrap address. It is asked at once, or next if another such peer is being asked."""
-        is_next = any(map(self.is_asking, self._discovered))
+        has_to_wait = any(map(self.is_asking, self._discovered))
         self._discovered.add(contact.curve)
-        self._contacts.insert(self._index + is_next, contact)
-        if not is_next:
+        self._contacts.insert(self._index + 1 if has_to_wait else self._index, contact)
+        if not has_to_wait:
             self._send_at, self._next_contact_at = now, now + CONTACT_TIMEOUT
             self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 
@@ -111,8 +107,7 @@ class ContactAttempts:
     def link_failed(self, message: m.LinkFailed, now: float) -> None:
         """Remember the reason. If all endpoints of this contact have failed, go on to the next contact."""
         self.connected.discard(message.curve)
-        if message.handshake_timed_out:
-            self._handshake_timed_out = True
+        self._handshake_timed_out |= message.handshake_timed_out
         if message.silent and message.endpoint not in self._failures:
             self._timed_out_once.add(message.endpoint)
         else:
@@ -127,17 +122,17 @@ class ContactAttempts:
 
     def why_exhausted(self, bootstrap_failures: Mapping[Endpoint, str]) -> Problem:
         """The error for the user. `bootstrap_failures` has the reason for each failed bootstrap address."""
-        silent = [contact for contact in self._contacts if contact.curve in self.connected - self._skipped]
+        unanswered = [contact for contact in self._contacts if contact.curve in self.connected - self._skipped]
         # Which of a contact's endpoints has the connection is not known here.
-        reasons = {" or ".join(map(str, contact.dial_endpoints)): UNANSWERED for contact in silent}
-        silent_endpoints = {endpoint for contact in silent for endpoint in contact.dial_endpoints}
+        reasons = {" or ".join(map(str, contact.dial_endpoints)): UNANSWERED for contact in unanswered}
+        unanswered_endpoints = {endpoint for contact in unanswered for endpoint in contact.dial_endpoints}
         failures = {**self._failures, **bootstrap_failures}
-        reasons |= {str(at): reason for at, reason in failures.items() if at not in silent_endpoints}
+        reasons |= {str(at): reason for at, reason in failures.items() if at not in unanswered_endpoints}
         tried = ", ".join(f"{endpoints} ({reason})" for endpoints, reason in reasons.items())
         hint = f"check that smeg-node is running there and that its gossip port is open{self._ports_to_open()}"
         if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
             hint = f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
-        if silent:
+        if unanswered:
             hint = (
                 "that machine may be busy, or no longer in the mesh: try again in a minute, and see what "
                 "`smeg-cli status` says there"

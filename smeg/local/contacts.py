@@ -41,11 +41,9 @@ class StoredContacts(Behaviour):
         self._refreshed_at = -MIN_REFRESH_INTERVAL
 
     def report_code_endpoints(self) -> list[Message]:
-        """Tell other actors the endpoints at which short codes were redeemed."""
         return [m.MembersFoundAt(self._committer.stored.id, self._code_endpoints())]
 
     def add(self, contact: Contact) -> list[Message]:
-        """Save a contact at the top of the list."""
         others = (each for each in self._committer.stored.contacts if each.curve != contact.curve)
         return self._save((contact, *others)[:MAX_CONTACTS])
 
@@ -120,7 +118,6 @@ class Introduction:
             self._next_round_at = now
 
     def poll(self, stored: StoredMesh, own: Record, schedule: Schedule) -> list[Message]:
-        """Introduce this node to the next contacts, if it is time."""
         if not schedule.is_due(self._next_round_at):
             return []
         self._next_round_at = schedule.now + self._interval

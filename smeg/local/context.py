@@ -76,5 +76,4 @@ class Behaviour:
         return []
 
     def problems(self) -> Iterable[Problem]:
-        """The current problems of this task, for `status`."""
         return ()

@@ -133,7 +133,6 @@ class Mesh(Scheduled):
         return []
 
     def _update(self, message: Message, now: float) -> None:
-        """Forward a state update from another actor to all components."""
         self._context.directory.update(message)
         self._context.authority.update(message)
         self._relay.update(message)
@@ -200,8 +199,6 @@ class Mesh(Scheduled):
             case State.LEAVING if self._behaviours.leaving.poll_finished(schedule):
                 return self._stop(None)
         return []
-
-    # The steps of entering the mesh, in order.
 
     def _interface_ready(self, ready: m.InterfaceReady, now: float) -> list[Message]:
         stored = replace(self._committer.stored, interface=ready.interface)

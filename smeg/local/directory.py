@@ -135,7 +135,6 @@ class MemberDirectory:
         return (*inviters, *islice(peers, limit - len(inviters)))
 
     def live_contacts(self, limit: int) -> tuple[Contact, ...]:
-        """The contacts of at most `limit` peers that seem to be alive."""
         return tuple(islice(self._live_peers(), limit))
 
     def _live_peers(self) -> Iterator[Contact]:
@@ -154,12 +153,10 @@ class MemberDirectory:
         return self.is_up(member.key) and member.key[:PREFIX_BYTES] not in self.dead_before_start
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
-        """At most `limit` random peers that are not offline."""
         live = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(live, min(limit, len(live))))
 
     def all_known_nodes(self) -> set[NodeKey]:
-        """All nodes that are known to have been members."""
         return {certified.node for certified in self._credentials.values()}.union(self.former_members.nodes())
 
     def former_names(self) -> set[str]:

@@ -46,7 +46,6 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
 TRY_ANOTHER_CONTACT = frozenset({"not-a-member", "no-authority"})
-"""Refusals after which another contact has to be asked."""
 SERIAL_TOO_LOW = frozenset({"old-serial", "evicted"})
 """Refusals of a certificate whose serial, a timestamp, is below that of an earlier certificate of this node."""
 SERIAL_STEPS = (60, *(days * 24 * 3600 for days in (1, 40, 400, 4000, 40_000)))
@@ -55,8 +54,6 @@ not send the earlier serial. The first is for a node that joins twice within a s
 
 
 class JoinKeys(Struct, frozen=True):
-    """The secret keys that a joiner proves to hold, and its node key."""
-
     node: NodeKey
     wireguard: Secret
     curve: Secret

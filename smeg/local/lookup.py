@@ -95,7 +95,6 @@ def find_member(directory: MemberDirectory, text: str) -> Member:
 
 
 def member_at(context: MeshContext, text: str) -> Member | None:
-    """The member whose IPv6 or IPv4 address in the mesh is this text."""
     try:
         address = ip_address(text)
     except ValueError:

@@ -69,7 +69,6 @@ class Publisher:
 
     @property
     def record(self) -> Record:
-        """The newest record of this node, on disk or about to be."""
         assert self.writer.record is not None
         return self.writer.record
 
@@ -170,7 +169,6 @@ class ConflictBackoff:
         self._startup_ends_at: float | None = None
         self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_DURATION)
         self._last_conflict_at: float | None = None
-        """None while there is no problem."""
         self.paused_until = 0.0
         """Nothing may be published before this time."""
 

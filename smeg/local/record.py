@@ -32,7 +32,6 @@ COUNTER_JUMP = 2**20
 
 
 def contents_of(record: Record) -> OwnRecord:
-    """The fields of a signed record that its node chooses."""
     return OwnRecord(
         record.name,
         record.gossip,
@@ -54,13 +53,9 @@ def contents_of(record: Record) -> OwnRecord:
     )
 
 
-def _random_jump(random: Random) -> int:
-    return COUNTER_JUMP * random.randint(1, 1000)
-
-
 def sign_with_counter_jump(record: Record, identity: Secret, random: Random) -> Document:
     """Re-sign a record with a counter far above any that its node may have used since."""
-    counter = record.counter + _random_jump(random)
+    counter = record.counter + COUNTER_JUMP * random.randint(1, 1000)
     return seal_record(record.mesh, contents_of(record), counter, record.credential, identity, record.node)
 
 
@@ -106,7 +101,7 @@ class OwnRecordWriter:
 
     def resume_without_record(self, random: Random) -> None:
         """Continue after the previous record was lost with the database."""
-        self.counter = _random_jump(random)
+        self.counter = COUNTER_JUMP * random.randint(1, 1000)
 
     @property
     def floor(self) -> int:
@@ -122,7 +117,6 @@ class OwnRecordWriter:
         return self.counter
 
     def raise_counter(self, counter: int) -> None:
-        """Use only counters above this one from now on."""
         self.counter = max(self.counter, counter)
 
     def has_changes(self) -> bool:
@@ -135,14 +129,12 @@ class OwnRecordWriter:
             self._written = None
 
     def has_changed_relay(self) -> bool:
-        """Whether the newest record names a relay that this node no longer uses."""
         if self.record is None or not self.record.via:
             return False
         published_relay, wanted_relay = self.record.via[0], next(iter(self._wanted.via), None)
         return published_relay != wanted_relay
 
     def sign_if_changed(self) -> Document | None:
-        """The next record, if the contents have changed."""
         if not self.has_changes():
             return None
         credential, node = self.certified.credential, self.certified.node

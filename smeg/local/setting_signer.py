@@ -64,8 +64,9 @@ class SettingSigner:
         if confirms is not None:
             seen = join_vector([*confirms.seen.items(), confirms.id])
         else:
-            own = self._authority.admin()[0].document.hash, self._last.get(state.name, 0)
-            seen = join_vector([*vector_of(state.versions).items(), *([own] if own[1] else [])])
+            admin, _ = self._authority.admin()
+            unreplicated = [(admin.document.hash, last)] if (last := self._last.get(state.name)) else []
+            seen = join_vector([*vector_of(state.versions).items(), *unreplicated])
         causal_context = CausalContext(
             seen, last_conflicting_number=state.last_conflicting_number, in_future=state.in_future
         )
@@ -106,7 +107,6 @@ class SettingSigner:
         return SignedVersion(number, (admin.document.raw, *(document.raw for document in signed)))
 
     def forget_replicated(self, merged_states: Mapping[str, MergedState]) -> None:
-        """Forget the numbers of the versions that the replica has now."""
         replicated = {name: merged_states[name].highest_number for name in self._last if name in merged_states}
         self._last = {name: number for name, number in self._last.items() if replicated.get(name, 0) < number}
 

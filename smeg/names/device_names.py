@@ -50,8 +50,6 @@ class _DeviceZone(Zone):
 
 
 class VisibleNames:
-    """The names for the devices of one mesh."""
-
     def __init__(self, meshes: tuple[m.MeshStarted, ...], apex: Name) -> None:
         self.meshes = meshes
         self.zone = _DeviceZone(meshes, apex)

@@ -37,7 +37,6 @@ from smeg.names.zone_meshes import Name
 from smeg.rate_limits import TokenBucket
 
 CONTACT: Name = ("nobody", "invalid")
-"""The contact address of the zone, in its SOA record."""
 TTL = 5
 """Seconds for which answers may be cached, including negative ones. Short, because a member may fail at any moment."""
 MAX_UDP_SIZE = 1232
@@ -48,7 +47,6 @@ MAX_TCP_SIZE = 65535
 RATE = 40_000.0
 """Queries per second that are answered, if all answers are cached."""
 BURST = 40_000.0
-"""The capacity of the token bucket."""
 UNCACHED_COST = 20.0
 """The tokens that building a new answer costs. A cached answer costs one."""
 SERVICE_COST = 2.0
@@ -58,7 +56,7 @@ MAX_CACHED = 8192
 MAX_CACHED_QUERY = 300
 """Bytes of the longest query whose answer is cached."""
 
-_HEADER_SIZE = 12
+_HEADER_SIZE, _ID_SIZE = 12, 2
 _RECURSION_AVAILABLE = 0x80
 """A bit in the fourth byte of a DNS message."""
 _MIN_SRV_SIZE = 20
@@ -87,17 +85,17 @@ class Responder:
         if self._version != self._zone.version or len(self._cache) >= MAX_CACHED:
             self._cache.clear()
             self._version = self._zone.version
-        key = (tcp, query[2:])
+        key = (tcp, query[_ID_SIZE:])
         answer = self._cache.get(key)
         if answer is None:
             self._rate_limit.spend(now, UNCACHED_COST - 1)
             built = self._make_answer(query, tcp, now)
             if built is None:
                 return None
-            answer = built[2:]
+            answer = built[_ID_SIZE:]
             if len(query) <= MAX_CACHED_QUERY and len(built) <= MAX_UDP_SIZE:
                 self._cache[key] = answer
-        return query[:2] + answer
+        return query[:_ID_SIZE] + answer
 
     def _make_answer(self, raw: bytes, tcp: bool, now: float) -> bytes | None:
         flags = query_flags(raw)
@@ -151,7 +149,7 @@ class Responder:
             response.authority = [self._soa(found.apex)]
         elif any(rrset.rdtype == RdataType.SRV for rrset in answers):
             addresses = islice(found.additional.items(), max_records)
-            response.additional = [_rrset(_name(each), RdataType.AAAA, [at]) for each, at in addresses]
+            response.additional = [_rrset(_name(each), RdataType.AAAA, [address]) for each, address in addresses]
 
     def _answers(
         self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name, max_records: int
@@ -176,7 +174,8 @@ class Responder:
     def _soa(self, apex: Name) -> dns.rrset.RRset:
         serial = self._zone.version & 0xFFFFFFFF
         # Nobody transfers the zone. So only the minimum matters: for how long negative answers may be cached.
-        soa = SOA(_IN, RdataType.SOA, _name(self._zone.server), _name(CONTACT), serial, 3600, 600, 86400, TTL)
+        server, contact = _name(self._zone.server), _name(CONTACT)
+        soa = SOA(_IN, RdataType.SOA, server, contact, serial, refresh=3600, retry=600, expire=86400, minimum=TTL)
         return dns.rrset.from_rdata(_name(apex), TTL, soa)
 
 
@@ -231,7 +230,6 @@ def with_recursion_available(answer: bytes | None) -> bytes | None:
 
 
 def fresh_query(query: dns.message.Message) -> bytes:
-    """A new query with the same question."""
     (question,) = query.question
     return dns.message.make_query(question.name, question.rdtype).to_wire()
 

@@ -74,6 +74,5 @@ class ExternalDomains:
 
 
 def endpoint_names(meshes: Iterable[Members]) -> frozenset[str]:
-    """The hosts in the endpoints of these members."""
     records = (member.record for members in meshes for member in members.values())
     return frozenset(each.host.removesuffix(".") for record in records for each in (*record.gossip, *record.wireguard))

@@ -74,12 +74,10 @@ class ToDeviceDns(_FilteredQuery, frozen=True):
 
 class ToExit(_FilteredQuery, frozen=True, kw_only=True):
     interface: str
-    """The interface through which this host reaches its exit node."""
 
 
 class ToOriginalServer(_FilteredQuery, frozen=True, kw_only=True):
     server: tuple[str, int]
-    """The public server to which the requester has sent the query."""
 
 
 def _nxdomain_to_nodata(query: dns.message.Message, answer: bytes) -> bytes:

@@ -21,7 +21,6 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from smeg.model.addressing.ipv4 import PRIVATE, is_private
 
 OWN_COMMENT = b"smeg-node"
-"""The comment at the end of each line."""
 BEGIN = b"# Members of this machine's meshes, kept up to date by smeg-node. Do not change these lines."
 END = b"# End of the lines of smeg-node."
 _ADDRESS_PREFIXES = (b"fd", b"10.", b"172.", b"192.168.")
@@ -62,29 +61,33 @@ def with_names(
     taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_host_names(foreign_parts)}
     wanted = list(_new_lines(names, taken, resolvable, zone))
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
+    return _merge(lines, foreign_parts, wanted)
+
+
+def _merge(lines: list[bytes], foreign_parts: list[bytes], wanted: list[bytes]) -> bytes:
+    """Keep the foreign part of each line, leave `wanted` lines in place if they exist, and append the others."""
     missing = {tuple(line.split()): line for line in wanted}
+    existing = {tuple(line.split()) for line, foreign in zip(lines, foreign_parts, strict=True) if foreign != line}
     # A reverse lookup finds the first line with an address. If that line is new, the other lines have to follow it.
-    first_lines = {words[0]: words for words in reversed(missing)}
-    present = {tuple(line.split()) for line, foreign in zip(lines, foreign_parts, strict=True) if foreign != line}
-    parts = []
+    first_by_address = {words[0]: words for words in reversed(missing)}
+    may_stay = {words for words in missing if first_by_address[words[0]] in existing}
+    kept = bytearray()
     for line, foreign in zip(lines, foreign_parts, strict=True):
-        words = tuple(line.split())
-        if foreign != line and words in missing and first_lines[words[0]] in present:
-            # This line of smeg-node is still right, so it stays where it is.
+        words, is_own = tuple(line.split()), foreign != line
+        stays = is_own and words in missing and words in may_stay
+        kept += line if stays else foreign
+        if stays:
             del missing[words]
-            parts.append(line)
-        else:
-            parts.append(foreign)
-    kept = b"".join(parts)
     if missing and kept and not kept.endswith(b"\n"):
         kept += b"\n"
-    return kept + b"".join(missing.values())
+    return bytes(kept) + b"".join(missing.values())
 
 
 def short_names_in(file: bytes) -> frozenset[str]:
     """The single-label names in the lines that `with_names` wrote."""
     lines = (line.split() for line in file.splitlines() if OWN_COMMENT in line)
-    return frozenset(words[2].decode("latin-1") for words in lines if words[3:] == [b"#", OWN_COMMENT])
+    marked = (words for words in lines if words[3:] == [b"#", OWN_COMMENT])
+    return frozenset(short.decode("latin-1") for _address, _fqdn, short, _hash, _comment in marked)
 
 
 def own_lines(file: bytes) -> WrittenLines:
@@ -106,7 +109,6 @@ def usable(addresses: Iterable[Address], clashing: Collection[IPv4Network | IPv6
 def without_addresses_in(
     networks: Collection[IPv4Network | IPv6Network], names: Iterable[HostEntry]
 ) -> list[HostEntry]:
-    """The names that have `usable` addresses, with only those."""
     return [(label, mesh, kept) for label, mesh, addresses in names if (kept := usable(addresses, networks))]
 
 
@@ -147,7 +149,7 @@ def _short_forms(lines: Iterable[bytes], meshes: MeshZones) -> _ShortForms:
         text, _, comment = line.partition(b"#")
         address, fqdns = _address_and_fqdns(text, meshes)
         if fqdns:
-            found.setdefault((address, comment.strip()), set()).update(name.partition(b".")[0] for name in fqdns)
+            found.setdefault((address, comment.strip()), set()).update(map(_first_label, fqdns))
     return found
 
 
@@ -163,7 +165,7 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
         return b""
     address, fqdns = _address_and_fqdns(text, meshes)
     # Another tool may have joined lines with the same address, or given each name a line of its own.
-    own = fqdns | {name.partition(b".")[0] for name in fqdns} | short.get((address, comment.strip()), set())
+    own = fqdns | set(map(_first_label, fqdns)) | short.get((address, comment.strip()), set())
     foreign = [name for name in words[1:] if name.lower() not in own and (words[0], name) not in rewritten]
     if foreign == words[1:]:
         return line
@@ -184,9 +186,15 @@ def _address_and_fqdns(text: bytes, meshes: MeshZones) -> tuple[Address | None, 
 
 def _is_own_format(words: list[bytes], min_dots: int = 2) -> bool:
     """Whether these words are a complete line as smeg-node writes it, in any zone: `fd51::1 web.home.smeg web`."""
-    if len(words) not in (2, 3) or _parse_mesh_address(words[0]) is None or words[1].count(b".") < min_dots:
+    if len(words) < 2:
         return False
-    return len(words) == 2 or words[2] == words[1].partition(b".")[0]
+    address, fqdn, *aliases = words
+    has_own_names = fqdn.count(b".") >= min_dots and aliases in ([], [_first_label(fqdn)])
+    return has_own_names and _parse_mesh_address(address) is not None
+
+
+def _first_label(name: bytes) -> bytes:
+    return name.partition(b".")[0]
 
 
 def _may_have_mesh_address(line: bytes) -> bool:

@@ -38,7 +38,6 @@ class MeshNames:
     def __init__(self) -> None:
         self.members = Members()
         self.devices = DeviceIndex()
-        """The devices that these members publish."""
         self.dns_records: Mapping[str, DnsRecord] = {}
         """The DNS records that admins have added, by label."""
         self._pruned: frozenset[NodeKey] = frozenset()
@@ -75,6 +74,7 @@ class MeshNames:
         claimants = self._aliases.get(label)
         if claimants:
             return (alias_holder(self.members, claimants, self._pruned),)
+        # `name_keepers` resolves a name conflict: it selects the members that had the name first.
         holders = self._names.get(label, set())
         alive = [key for key in holders if key not in self._pruned]
         return tuple(sorted(name_keepers(self.members, alive or holders))[:MAX_MEMBERS])
@@ -87,7 +87,6 @@ class MeshNames:
         return self._prefer_alive(self._services.get(service, frozenset()))
 
     def protocols(self) -> set[str]:
-        """The protocols of all services that members offer."""
         return {protocol for _, protocol in self._services}
 
     def canonical(self, key: NodeKey) -> str:
@@ -118,7 +117,6 @@ class MeshNames:
         return tuple(found[peer] for peer in self._prefer_alive(found)[:MAX_MEMBERS])
 
     def devices_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
-        """The devices with this name that belong to these peers."""
         found = self.devices.addresses_named(label)
         return tuple(found[peer] for peer in peers if peer in found)
 
@@ -136,7 +134,6 @@ class MeshNames:
         return self.members[key].record.profile.services
 
     def labels(self) -> Iterator[str]:
-        """All ids, aliases and names of members."""
         yield from self._ids
         yield from self._aliases
         yield from (name for name in self._names if name not in self._aliases)
@@ -144,11 +141,11 @@ class MeshNames:
     def chosen_labels(self) -> list[str]:
         """The labels that users have chosen: aliases, names, then DNS records. The order matters, because a reverse
         lookup in the hosts file finds the first label of an address."""
-        labels = {*self._aliases, *self._names, *self.dns_records}
-        return sorted(labels, key=lambda label: (label in self.dns_records, label not in self._aliases, label))
+        aliases, records = self._aliases.keys(), self.dns_records.keys()
+        groups = aliases - records, self._names.keys() - aliases - records, records & aliases, records - aliases
+        return [label for group in groups for label in sorted(group)]
 
     def _prefer_alive(self, keys: Collection[NodeKey]) -> tuple[NodeKey, ...]:
-        """The live members among `keys`. If all are dead, the dead ones."""
         alive = [key for key in keys if key not in self._pruned]
         return tuple(sorted(alive or keys))
 

@@ -44,7 +44,6 @@ class NamedMesh:
 
     @property
     def dns_records(self) -> DnsRecords:
-        """The DNS records that admins have added."""
         return self.facts.settings.dns_records
 
     @property
@@ -92,8 +91,6 @@ class NamedMesh:
     def _member_at(self, address: IPv4Address) -> NodeKey | None:
         publishers = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
         return next((key for key in publishers if key in self.facts.visible_host_numbers), None)
-
-    # The targets of DNS records.
 
     def addresses_of(self, target: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses for an answer. Empty if the member is gone, or the subnet is not shared."""

@@ -82,7 +82,6 @@ class Device(Struct, frozen=True):
     has_exit: bool
     """Whether the device sends all its traffic to this host."""
     has_device_dns: bool = False
-    """Whether `deviceDns` is configured."""
 
 
 class ExitUser(Struct, frozen=True):
@@ -140,11 +139,11 @@ def _for_container(raw: bytes, container: Container) -> Choice:
     name = labels_of(query.question[0].name)
     # The daemon's test lookups arrive here if the host's resolver runs in a container.
     choice = None if is_test_name(name) else _in_accepted_domain(query, container.zone)
-    if isinstance(choice, Reply | ToSplitDns) or (choice is not None and container.has_upstream):
-        return choice
-    if choice is None and container.zone.has(name):
-        return FromZone()
-    return ToResolvers(query, has_record=choice is not None and choice.has_record)
+    if choice is None:
+        return FromZone() if container.zone.has(name) else ToResolvers(query)
+    if isinstance(choice, ToUpstream) and not container.has_upstream:
+        return ToResolvers(query, has_record=choice.has_record)
+    return choice
 
 
 def _for_device(raw: bytes, device: Device) -> Choice:

@@ -50,7 +50,6 @@ class ResolverChecks:
         self.results = {domain: result for domain, result in self.results.items() if domain in domains}
 
     def restart(self, now: float) -> None:
-        """Check all domains again."""
         self._domains = {domain: _DomainState(now) for domain in self._domains}
 
     def next_lookup(self) -> tuple[float, str] | None:

@@ -40,7 +40,6 @@ class Lookup(Enum):
 class MemberName(Struct, frozen=True):
     label: str
     mesh: str
-    """The id of the mesh."""
     long: str
     """The FQDN, such as `web.home.smeg`, which always works."""
 

@@ -43,11 +43,9 @@ _REVERSE_IPV4: Name = ("in-addr", "arpa")
 _ADDRESS_LABELS = 32
 """Labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
 _PREFIX_LABELS = 16
-"""Labels of a mesh's prefix."""
 _IPV4_ZONE_LABELS = 4
 """Labels of the zone of a /16: `B.A.in-addr.arpa`."""
 _MAX_TXT_STRING = 255
-"""Bytes of one string of a TXT record."""
 
 
 class ServiceLocation(Struct, frozen=True):
@@ -73,8 +71,6 @@ Data = IPv4Address | IPv6Address | ServiceLocation | Texts | Target
 
 
 class LookupResult(Struct, frozen=True):
-    """The records of a name in one of the zones."""
-
     apex: Name
     exists: bool = True
     """True also for an empty non-terminal: a name without records, but with names below it."""
@@ -260,7 +256,6 @@ class Zone(ZoneMeshes):
 
 @lru_cache(maxsize=64)
 def reverse_zone(prefix: IPv6Network) -> Name:
-    """The zone of a mesh's /64 in `ip6.arpa`."""
     return reverse_name(prefix.network_address)[_ADDRESS_LABELS - _PREFIX_LABELS :]
 
 

@@ -22,7 +22,7 @@ TEST_LABEL_PREFIX = "_smeg-check-"
 
 
 class ZoneMeshes:
-    """A mesh is left out until it has started."""
+    """The meshes that have names below `apex`. A mesh is left out until it has started."""
 
     def __init__(self, apex: Name, for_devices: bool) -> None:
         self.apex = apex
@@ -90,7 +90,8 @@ class ZoneMeshes:
         if mesh_id is None:
             return None
         labels = (SHORT_LABEL, *self.started, *(mesh.name for mesh in self.started.values()))
-        return None if name[-len(self.apex) - 1 :] in ((label, *self.apex) for label in labels) else mesh_id
+        own_zones = ((label, *self.apex) for label in labels)
+        return None if any(name[-len(zone) :] == zone for zone in own_zones) else mesh_id
 
     def names(self) -> list[Name]:
         """All names with records, except those of the server itself."""
@@ -98,10 +99,11 @@ class ZoneMeshes:
         for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.labels():
-                found.append((label, mesh_label, *self.apex))
+                member_name = (label, mesh_label, *self.apex)
+                found.append(member_name)
                 keys = index.members_named(label)
                 services = {service.name_and_protocol for key in keys for service in index.services(key)}
-                found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
+                found += [(f"_{name}", f"_{protocol}", *member_name) for name, protocol in sorted(services)]
             for address in index.devices:
                 found += [(*index.device_labels(address), mesh_label, *self.apex), reverse_name(address)]
             found += [reverse_name(member.address) for member in index.members.values()]
@@ -114,7 +116,6 @@ class ZoneMeshes:
             self.version += 1
 
     def mesh_ids(self) -> dict[str, str]:
-        """The ids of the meshes, by their labels in `host_entries`."""
         return {self._mesh_label(mesh): mesh.id for mesh in self.started.values()}
 
     def mesh_zones(self, mesh: str) -> tuple[str, ...]:
@@ -163,7 +164,6 @@ class ZoneMeshes:
         return matches[0] if len(matches) == 1 else None
 
     def _mesh_label(self, mesh: NamedMesh) -> str:
-        """A label that identifies this mesh."""
         return mesh.name if self._mesh_named(mesh.name) is mesh else mesh.id
 
 

@@ -22,7 +22,6 @@ Names = Mapping[str, Sequence[str]]
 """The ids that each name of a member, device or mesh stood for when the rules were signed. A node can take another
 name, but not another id."""
 IN_MESH = (Kind.MEMBER, Kind.DEVICE, Kind.NETWORK)
-"""The kinds of entities that `all` stands for."""
 DNS = read_service("dns")
 """Devices may always send DNS queries to their peer."""
 _MAX_INDEXED = 16
@@ -61,7 +60,6 @@ class Access:
 
     @cached_property
     def initiators(self) -> int:
-        """The entities that can open connections."""
         return self.where(lambda entity: entity.can_initiate)
 
     @property
@@ -132,7 +130,6 @@ class Access:
 
     @cached_property
     def _by_label(self) -> Mapping[str, int]:
-        """The bitmap of each `tag:NAME` and `site:NAME`."""
         result: defaultdict[str, int] = defaultdict(int)
         for i, entity in enumerate(self.entities):
             for tag in entity.tags:

@@ -23,8 +23,6 @@ MAX_STEPS = 500_000
 
 
 class Change(Struct, frozen=True):
-    """Access to `services` on `destinations` that `sources` gain or lose."""
-
     gains: bool
     sources: str
     destinations: str
@@ -130,7 +128,6 @@ def _partition(entities: int, bitmaps: Iterable[int], budget: _Budget) -> list[i
 
 
 def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
-    """The services that these rules allow to a group of sources."""
     return union(service for each in rules if each.sources & sources for service in each.rule.services)
 
 

@@ -32,7 +32,6 @@ Network = IPv4Network | IPv6Network
 ID_LENGTH = 13
 """Characters of a node's id by which signed rules name it: 65 bits."""
 MAX_SHOWN = 4
-"""The most names that a message lists."""
 
 
 class Kind(Enum):
@@ -82,9 +81,13 @@ class Entity(Struct, frozen=True):
         return self.networks[0]
 
     @property
+    def mapped_prefixes(self) -> tuple[Network, ...]:
+        return self.networks[1:]
+
+    @property
     def routed_networks(self) -> tuple[Network, ...]:
         """The addresses by which members reach the entity. A shadowed subnet is reached only by its mapped prefix."""
-        return self.networks[1:] if self.is_shadowed else self.networks
+        return self.mapped_prefixes if self.is_shadowed else self.networks
 
     @property
     def can_initiate(self) -> bool:
@@ -242,8 +245,7 @@ def _parts(
             continue
         if any(each != other.real_prefix for other, each in narrower):
             continue
-        has_mapped_prefix = len(entity.networks) > 1
-        is_fallback = bool(narrower) and not has_mapped_prefix
+        is_fallback = bool(narrower) and not entity.mapped_prefixes
         if is_fallback and any(other.via & entity.via for other, _ in narrower):
             continue
         networks = _part(entity, network)

@@ -56,7 +56,6 @@ class NameLookup:
             self.mistakes.append((line, message))
 
     def _look_up_host(self, name: str, line: int, current_ids: Sequence[str]) -> None:
-        """Find the member or device with this name or id."""
         found = [entity for entity in self._resolver.meanings(name) if entity is not None]
         if len(found) > 1:
             candidates = " or ".join(map(_unique_name, found))

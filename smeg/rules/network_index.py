@@ -21,7 +21,6 @@ class NetworkIndex(Generic[_Value]):
         self._lengths = sorted({length for _, _, length in self._keys}, reverse=True)
 
     def at(self, network: IPv4Network | IPv6Network) -> list[_Value]:
-        """The values of exactly this network."""
         return self._values.get(_key(network), [])
 
     def around(self, network: IPv4Network | IPv6Network) -> list[_Value]:

@@ -37,7 +37,6 @@ MAX_TEXT = 256 * 1024
 MAX_RULES = 2000
 MAX_GROUPS = 1000
 MAX_DEPTH = 16
-"""The limit for the nesting of groups."""
 ALL = "all"
 INTERNET = "internet"
 PREFIXES = "tag:", "site:", "mesh:"
@@ -54,7 +53,6 @@ _TEST_KEYS = ("from", "to", "port", "reach")
 class Rule(Struct, frozen=True):
     line: int
     last: int
-    """The last line of the rule in the file."""
     sources: tuple[str, ...]
     destinations: tuple[str, ...]
     services: Services = EVERYTHING
@@ -80,7 +78,6 @@ class Rules(Struct, frozen=True):
     lines: Mapping[str, int] = field(default_factory=dict)
     """The first line of each name that the file uses."""
     group_lines: Mapping[str, int] = field(default_factory=dict)
-    """The line on which each group is set."""
 
 
 class RulesParser(YamlReader):
@@ -112,10 +109,8 @@ class RulesParser(YamlReader):
         return Rules(allow, groups, tests, version, self._lines, self._group_lines)
 
     def _groups(self, entries: Entries) -> Iterator[tuple[str, tuple[str, ...]]]:
-        if "groups" not in entries:
-            return
-        groups_line, groups_node = entries["groups"]
-        if is_empty(groups_node):
+        groups_line, groups_node = entries.get("groups", (0, None))
+        if groups_node is None or is_empty(groups_node):
             return
         found = self._entries(groups_node, "groups", "a mapping: a group's name, then who is in it")
         for name, (line, node) in list(found.items())[:MAX_GROUPS]:
@@ -197,8 +192,6 @@ class RulesParser(YamlReader):
                 self.add_mistake(line, f"groups.{name}", "contains itself", "groups that end in members")
                 groups[name] = ()
 
-    # Values.
-
     def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
         """Reject YAML tags: with `!db`, users mean "not db", and the usual advice to quote it would not help."""
         if node.tag.startswith("!"):
@@ -207,7 +200,6 @@ class RulesParser(YamlReader):
         return super()._value(node, path, expected, check)
 
     def _mapping(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
-        """The entries of a mapping that may have only these keys."""
         entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")
         for name in entries.keys() - set(keys):
             similar = get_close_matches(name.lower()[:40], keys, 1)

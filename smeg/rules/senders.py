@@ -23,7 +23,6 @@ class Senders(Struct, frozen=True):
     """In these targets the roles are swapped: `networks` has the sender, and the other fields have destinations."""
 
     devices: tuple[Target, ...] = ()
-    """One target for each device of this node."""
     own: Target | None = None
     """None if this node serves no device."""
     filtered: Sources = frozenset()

@@ -17,7 +17,7 @@ Protocol = Literal["icmp", "tcp", "udp"]
 _PORT_RANGE = re.compile(r"([0-9]{1,5})(?: ?- ?([0-9]{1,5}))?(?:/(tcp|udp))?")
 _RANGE_SIGN = re.compile(r"(?<=[0-9])\s*(?:[-\u2010-\u2015\u2212\u2026]|\.\.\.?|to)\s*(?=[0-9])")
 _SEPARATOR = re.compile(r"(?:[\s,;:/|&+]|\band\b|\bor\b|\bports?\b)+")
-_PROTOCOLS = ("tcp", "udp")
+_PROTOCOLS: tuple[Protocol, ...] = ("tcp", "udp")
 
 
 class Service(Struct, frozen=True, order=True):
@@ -56,8 +56,8 @@ def read_service(text: str) -> Services:
     word = text.strip().lower()
     if word in ("icmp", "ping"):
         return (ICMP,)
-    if word in ("tcp", "udp"):
-        return (Service("tcp" if word == "tcp" else "udp"),)
+    if word in _PROTOCOLS:
+        return tuple(Service(protocol) for protocol in _PROTOCOLS if protocol == word)
     found = _PORT_RANGE.fullmatch(_WELL_KNOWN.get(word, word))
     if found is None:
         raise ValueError(f"is {short_repr(text)}{_suggestion(word)}")
@@ -65,8 +65,7 @@ def read_service(text: str) -> Services:
     last = int(found[2] or first)
     if not 0 < first <= last <= LAST_PORT:
         raise ValueError(f"is {short_repr(text)}; ports are 1 to {LAST_PORT}, the lower one first")
-    protocols: tuple[Protocol, ...] = ("tcp", "udp")
-    return tuple(Service(protocol, first, last) for protocol in protocols if found[3] in (None, protocol))
+    return tuple(Service(protocol, first, last) for protocol in _PROTOCOLS if found[3] in (None, protocol))
 
 
 def _suggestion(word: str) -> str:
@@ -110,7 +109,6 @@ def overlap(one: Service, other: Service) -> bool:
 
 
 def union(services: Iterable[Service]) -> Services:
-    """The same services, sorted and merged so that none overlap."""
     found: list[Service] = []
     for service in sorted(services):
         before = found[-1] if found else None
@@ -131,7 +129,6 @@ def intersection(services: Services, others: Services) -> Services:
 
 
 def without(services: Services, others: Services) -> Services:
-    """The services that are not among the others."""
     remaining = list(services)
     for other in others:
         remaining = [piece for service in remaining for piece in _subtract(service, other)]
@@ -146,7 +143,6 @@ def _subtract(service: Service, other: Service) -> Iterable[Service]:
 
 
 def format_services(services: Services) -> str:
-    """Format the services for users."""
     if services == EVERYTHING:
         return "everything"
     by_ports: dict[tuple[int, int], list[str]] = {}

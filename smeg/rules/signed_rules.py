@@ -1,5 +1,7 @@
 """Validates and encodes a mesh's access rules as admins sign them: the YAML text, and the ids of the nodes it names.
 
+An *entity* is a member, a device or a network, and a *site* the location of a shared subnet (`entities.py`).
+
 `check` binds names to ids once, on the signing node, so a member gains nothing by taking another's name later. `pack`
 encodes the value of the signed setting, and `rules_of` decodes it on every member.
 
@@ -55,8 +57,9 @@ class SignedRules(Struct, frozen=True, dict=True):
         if self.text is None:
             return self
         comment, lines = f"# version: {version}", LINE_BREAK.split(self.text)
-        for count, i in enumerate([i for i, line in enumerate(lines) if VERSION.fullmatch(line)]):
-            lines[i] = "" if count else comment
+        positions = [i for i, line in enumerate(lines) if VERSION.fullmatch(line)]
+        for i in positions:
+            lines[i] = comment if i == positions[0] else ""
         text = "\n".join(lines).rstrip("\n")
         return replace(self, text=f"{text}\n" if comment in lines else f"{text}\n{comment}\n")
 
@@ -119,7 +122,6 @@ def rules_of(setting: Setting | None) -> SignedRules:
 
 class CheckedRules(Struct, frozen=True):
     signed: SignedRules
-    """The rules with the ids that belong to their names."""
     mistakes: Diagnostics
     warnings: Diagnostics = field(default_factory=list)
     rebound: tuple[str, ...] = ()
@@ -173,7 +175,8 @@ def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]
     names = signed.rules.lines if signed.rules is not None else ()
     named = {name: network for name in names if (network := as_network(name)) is not None}
     with_parts = with_named_networks(entities, {network: name for name, network in named.items()})
-    mapped = NetworkIndex((each, each) for one in with_parts if one.kind is Kind.NETWORK for each in one.networks[1:])
+    subnets = (entity for entity in with_parts if entity.kind is Kind.NETWORK)
+    mapped = NetworkIndex((each, each) for subnet in subnets for each in subnet.mapped_prefixes)
     found = {name: tuple(map(str, mapped.inside(network))) for name, network in named.items() if mapped.at(network)}
     wider = {name: parts for name, parts in found.items() if len(parts) > 1}
     return replace(signed, names={**signed.names, **wider}) if wider else signed
@@ -182,9 +185,9 @@ def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
     """Errors for source networks that contain members' addresses. Such a rule does not allow these members, although
     its author may expect that, and although versions before 1.6.0 would allow them."""
-    members = NetworkIndex((entity.networks[0], entity) for entity in access.entities if entity.kind is Kind.MEMBER)
+    members = NetworkIndex((entity.real_prefix, entity) for entity in access.entities if entity.kind is Kind.MEMBER)
     around_members = access.where(
-        lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate and bool(members.inside(entity.networks[0]))
+        lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate and bool(members.inside(entity.real_prefix))
     )
     return [
         (rule.line, f"from: {access.entities[index].name} contains members; expected names, or a network without them")
@@ -207,8 +210,9 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
                 found.append((rule.line, message))
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in known:
-            similar = get_close_matches(name, sorted(known), 1) if len(found) < MAX_GUESSES else []
-            found.append((line, f"{name}: nobody has it now{f'; did you mean {similar[0]}?' if similar else ''}"))
+            similar = get_close_matches(name, sorted(known), n=1) if len(found) < MAX_GUESSES else []
+            suggestion = f"; did you mean {similar[0]}?" if similar else ""
+            found.append((line, f"{name}: nobody has it now{suggestion}"))
         elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
             if not has_public(network):
                 found.append((line, f"{name}: no member shares this subnet now"))

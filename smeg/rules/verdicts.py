@@ -13,9 +13,8 @@ A *site* is the location of a shared subnet. If two sites have the same prefix, 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cached_property, reduce
+from functools import cached_property
 from ipaddress import IPv6Network
-from operator import or_
 
 from msgspec import Struct
 
@@ -44,15 +43,12 @@ class Verdict(Struct, frozen=True):
     reached: Services
     """All services that the source reaches there."""
     rule: Rule | None = None
-    """The first rule that allows the connection."""
     reason: str = ""
     """Why the verdict does not depend on the rules. Empty if it does."""
     note: str = ""
 
 
 class _Prefix(Struct, frozen=True):
-    """One network of an entity."""
-
     entity: Entity
     index: int
     network: Network
@@ -83,7 +79,6 @@ class Evaluator:
             yield Entity(Kind.NETWORK, name, name, (network,), both_ways=True)
 
     def sides(self, name: str, is_source: bool) -> list[Side]:
-        """The sources or the destinations that a name stands for."""
         found: list[Side] = []
         for leaf in self._access.leaves([name]):
             if (network := as_network(leaf)) is not None:
@@ -141,7 +136,6 @@ class Evaluator:
 
     @cached_property
     def _routed(self) -> NetworkIndex[_Prefix]:
-        """The prefixes by which members reach entities."""
         in_mesh = ((i, one) for i, one in enumerate(self._real_access.entities) if one.kind is not Kind.OUTSIDE)
         return NetworkIndex((each, _Prefix(one, i, each)) for i, one in in_mesh for each in one.routed_networks)
 
@@ -214,7 +208,11 @@ class Evaluator:
             else:
                 others.append(source)
         for destination in destinations:
-            permitted = self._permitted_by_rules(destination, services)
+            assert destination.index is not None
+            permitted = 0
+            for each in self._access.rules_to(destination.index):
+                if intersection(each.rule.services, services):
+                    permitted |= each.sources
             # The destination's own members may be exempt from the rules.
             exempt = sum(self._members.get(key, 0) for key in destination.entity.via)
             candidates = batched & (permitted | exempt if allowed else ~permitted)
@@ -222,13 +220,6 @@ class Evaluator:
                 verdict = self.verdict(source, destination, services)
                 if verdict.allowed == allowed:
                     yield source, destination, verdict
-
-    def _permitted_by_rules(self, destination: Side, services: Services) -> int:
-        assert destination.index is not None
-        rules = (
-            each for each in self._access.rules_to(destination.index) if intersection(each.rule.services, services)
-        )
-        return reduce(or_, (each.sources for each in rules), 0)
 
     def _can_be_batched(self, entity: Entity) -> bool:
         """Whether this is a member that shares no subnet whose addresses the mesh routes to another site."""

@@ -78,7 +78,7 @@ def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedA
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
     revoked = [each.serial for each, old in changes if isinstance(old, AdminCertificate) and old.key == target.key]
     serial = max(context.wall(), max(revoked, default=0) + 1)
-    grant = Grant(Role.PEER, ALL_PREFIXES, True, context.wall() + ADMIN_CERTIFICATE_LIFETIME)
+    grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=context.wall() + ADMIN_CERTIFICATE_LIFETIME)
     return Change(documents=_certify(context, target.key, serial, grant, at=0), response=response)
 
 
@@ -121,18 +121,19 @@ def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
     """Sign the removal of the admin role of a member that is being evicted. Empty if the member is no admin, or if
     its admin key is the one that signs here."""
-    found = [admin for admin in context.directory.admins if context.directory.holder(admin) == member]
     signer, _ = _signer(context.authority)
-    return tuple(raw for admin in found if admin.key != signer.key for raw in _sign_removal(context, admin, undo=0)[0])
+    found = (each for each in context.directory.admins if context.directory.holder(each) == member)
+    removals = [_sign_removal(context, admin, undo=0) for admin in found if admin.key != signer.key]
+    return tuple(raw for documents, _left_out in removals for raw in documents)
 
 
 def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     """The newest certificate of an admin, found by its node or by a prefix of its key's id."""
-    admins, key = directory.admins[::-1], find_node(directory, text)
-    matches = [admin for admin in admins if admin.key == key]
+    newest_first, key = directory.admins[::-1], find_node(directory, text)
+    matches = [admin for admin in newest_first if admin.key == key]
     if not matches:
         target = as_member(directory, text, key)
-        matches = [admin for admin in admins if directory.holder(admin) == target]
+        matches = [admin for admin in newest_first if directory.holder(admin) == target]
     if not matches:
         raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")
     return matches[0]

@@ -151,7 +151,6 @@ class CertificateRenewer(Behaviour):
         return []
 
     def _sign_due(self, now: float, grace_ends_at: float) -> None:
-        """Update the pending certificates, and set the time of the next check."""
         admin, _ = self._authority.admin()
         all_members = self._directory.all_members()
         self._pending = {

@@ -94,11 +94,13 @@ class DnsRecordCommands:
         self._context.authority.require_admin()
         key, writes = self._parse_key(arguments["name"]), self._directory.facts.settings.merged_names.writes
         # A split DNS domain may have a single label, such as `lan`.
-        known = [writes[each] for each in (key, f"{key}.") if each in writes and (each == key or "." not in key)]
+        candidates = (key,) if "." in key else (key, f"{key}.")
+        known = [writes[each] for each in candidates if each in writes]
         if not known:
             message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
-        return self._sign_entry(min(known, key=lambda each: each.record is None).key, None)
+        live = [each for each in known if each.record is not None]
+        return self._sign_entry((live or known)[0].key, None)
 
     def _finder(self, arguments: TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
@@ -155,14 +157,15 @@ class DnsRecordCommands:
         )
         if not response["changed"]:
             return Change(response=response)
-        admin = self._context.authority.admin()[0].document.hash
+        certificate, _ = self._context.authority.admin()
+        admin = certificate.document.hash
         # Whatever the clocks say, a write is later than the write that it replaces.
         at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
 
         def value(number: int) -> bytes:
             writes = {**merged.writes, key: RecordWrite(key, record, (admin, number), at)}
             packed = pack(writes)
-            if len(packed) > MAX_VALUE_BYTES:
+            if len(packed) > MAX_VALUE_BYTES:  # Drop the tombstones.
                 packed = pack({other: each for other, each in writes.items() if each.record is not None})
             if len(packed) > MAX_VALUE_BYTES:
                 raise _too_many(f"the DNS records would take more than {MAX_VALUE_BYTES} bytes")

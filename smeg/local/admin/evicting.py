@@ -155,7 +155,6 @@ class EvictionEffects(Struct, frozen=True):
 
 
 def admitted_by(all_members: Mapping[NodeKey, Member], node: NodeKey) -> list[Member]:
-    """The members that this node has admitted itself."""
     return [member for _, member in sorted(all_members.items()) if member.certified.countersigner == node]
 
 
@@ -174,7 +173,6 @@ def admitted_transitively(all_members: Mapping[NodeKey, Member], node: NodeKey, 
 def effects_of_evicting(
     target: Member, members: Mapping[NodeKey, Member], quarantined: Mapping[NodeKey, Member]
 ) -> EvictionEffects:
-    """The effects on the others if only `target` is evicted."""
     all_members = {**members, **quarantined}
     # A node has several certificates after a renewal. The members that it had admitted before depend on the old one.
     credentials = {

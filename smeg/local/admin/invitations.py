@@ -3,15 +3,15 @@
 A token holds a secret key and an *invitation*, the certificate for that key. Every node knows the invitations that were
 used, and an admin also those that it has issued. No node stores the secret key.
 
-When a token expires, its admin signs the list of the nodes that have joined with it, as for a cancellation. So nobody
-can join with it later, even if the admitting peer backdates its countersignature. `retiring_tokens.py` garbage-collects
-that list when the token's last user is gone.
+An admin *closes* a cancelled or expired token by signing the list of the nodes that have joined with it. So nobody
+can join with it later, even if the admitting peer backdates its countersignature. `retiring_tokens.py` *retires*
+(garbage-collects) that list when the token's last user is gone.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from smeg import messages as m
 from smeg.commands.invitations import (
@@ -47,6 +47,7 @@ from smeg.model.settings import tags
 from smeg.schedule import Schedule
 
 ID_LENGTH = 12
+_MIN_ID_PREFIX = 4
 EXPIRY_GRACE = 10
 """Seconds to wait after a token expires, so that nodes which joined at the last moment become known."""
 STARTUP_GRACE = 600.0
@@ -57,7 +58,8 @@ STARTUP_GRACE = 600.0
 def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
     own = Contact(x25519_public(context.keys.curve), context.publisher.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.live_contacts(MAX_CONTACTS - 1)))
-    invitation = context.verifier.read(documents[-1])
+    _admin_certificate, raw_invitation = documents
+    invitation = context.verifier.read(raw_invitation)
     assert isinstance(invitation, InviteCertificate)
     summary = TokenSummary.of(invitation)
     documents += exempt_new_token(context, summary)
@@ -100,7 +102,6 @@ def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
 
 
 def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
-    """The tokens with these hashes with which nodes can still join."""
     ids = {_token_id(key) for key in invites if key is not None}
     listed = list_tokens(context, {"mesh": context.mesh}).response
     assert listed is not None
@@ -161,17 +162,22 @@ class TokenExpiry(Behaviour):
             and TokenSummary.of(invitation) not in retired
         }
         expired = [key for key, close_at in close_times.items() if close_at <= now]
-        users = directory.users_by_invite() if expired else {}
+        if expired:
+            self._close(expired, invites)
+        return min((close_at for close_at in close_times.values() if close_at > now), default=None)
+
+    def _close(self, expired: list[bytes], invites: Mapping[bytes, InviteCertificate]) -> None:
+        context, directory = self._context, self._context.directory
+        users = directory.users_by_invite()
         # Garbage-collected users no longer count towards an overuse, but their token is retired soon.
-        uses = directory.uses() if expired and directory.with_hidden.all_support_retiring else {}
+        uses = directory.uses() if directory.with_hidden.all_support_retiring else {}
         for key in expired:
             used_by = users.get(key, set())
             staying = used_by if len(used_by) <= MAX_LIST_ENTRIES else _users_to_keep(directory, key)
-            # A used-up token needs no closing: a further user would be quarantined. A token with more users than a list
-            # can hold only expires.
-            if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_LIST_ENTRIES:
+            # Members exclude any further user of a used-up token anyway. One with too many users to list only expires.
+            is_used_up = uses.get(key, len(used_by)) >= invites[key].uses
+            if not is_used_up and len(staying) <= MAX_LIST_ENTRIES:
                 context.committer.commit(Change(documents=_sign_closing(context, key, staying)))
-        return min((close_at for close_at in close_times.values() if close_at > now), default=None)
 
     def _close_at(self, invitation: InviteCertificate, now: float) -> float:
         """When to close an invitation, by the monotonic clock."""
@@ -197,13 +203,13 @@ def _sign_closing(context: MeshContext, key: bytes, staying: Collection[NodeKey]
         )
         raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
     token = TokenSummary.of(_invites(context.directory)[key])
-    end = seal_invite_revocation(context.mesh, key, admin.document, secret, staying, context.wall(), token)
-    return admin.document.raw, end.raw
+    closing = seal_invite_revocation(context.mesh, key, admin.document, secret, staying, context.wall(), token)
+    return admin.document.raw, closing.raw
 
 
 def _find_invitation(directory: MemberDirectory, text: str) -> bytes:
-    """The hash of the invitation whose id begins with this text."""
-    found = [key for key in _invites(directory) if len(text) >= 4 and _token_id(key).startswith(text.lower())]
+    candidates = _invites(directory) if len(text) >= _MIN_ID_PREFIX else {}
+    found = [key for key in candidates if _token_id(key).startswith(text.lower())]
     if len(found) != 1:
         message = f"{text!r} could be any of {len(found)} tokens" if found else f"no token has the id {text!r}"
         raise LocalError("unknown-token", message, "`smeg-cli list-tokens --all` shows the ids")
@@ -222,7 +228,6 @@ def _cancelled(directory: MemberDirectory) -> set[bytes]:
 
 
 def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertificate) -> bool:
-    """Whether the root key or a current admin has signed an invitation."""
     issuer = directory.issuers.get(invitation.issuer)
     if not isinstance(issuer, AdminCertificate):
         return False
@@ -230,7 +235,6 @@ def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertifica
 
 
 def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:
-    """The nodes in the mesh, by the invitation with which they joined."""
     found: defaultdict[bytes, list[Member]] = defaultdict(list)
     for member in directory.all_members().values():
         if member.certified.joined_with is not None:
@@ -239,5 +243,4 @@ def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:
 
 
 def _token_id(key: bytes) -> str:
-    """The id of a token has the form of a node's id, but is shorter."""
     return node_id(NodeKey(key))[:ID_LENGTH]

@@ -87,7 +87,6 @@ class Inviter:
         self._keys = _Keys(_finish(side, message))
 
     def check_proof(self, proof: bytes) -> bool:
-        """Whether the proof shows that the joiner knows the words."""
         return compare_digest(proof, self._keys.proof())
 
     def encrypt(self, token: bytes) -> bytes:

@@ -29,7 +29,6 @@ DEFAULT_PORT = DEFAULT_WIREGUARD_PORT
 ATTEMPTS = 3
 """How many exchanges may be started for one code, whether they succeed or not."""
 MAX_CODES = 64
-"""Codes that can be valid at a time."""
 MAX_NUMBER = 999
 _CODE = re.compile(r"(?P<number>[0-9]{1,3})[-\s]+(?P<first>[a-z]+)[-\s]+(?P<second>[a-z]+)@(?P<addresses>\S+)")
 _LOOKS_LIKE_CODE = re.compile(r"[0-9]{1,3}([-\s]+[a-z]+)+\s*(@.*)?", re.DOTALL)
@@ -49,7 +48,6 @@ class Code:
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
-        """The addresses to ask for the token, in this order."""
         return (self.endpoint,) if self.lan is None else (self.endpoint, self.lan)
 
     def __str__(self) -> str:

@@ -57,7 +57,6 @@ TOTAL_RATE = 5.0
 """Tests per second for all members together."""
 TOTAL_BURST = 20.0
 MAX_REQUESTERS = 256
-"""Members that have their own token bucket."""
 
 
 class Outcome(Enum):
@@ -127,7 +126,7 @@ class Round:
     def add_result(self, message: m.Received, now: float) -> None:
         """Record a tester's `DIAL_BACK_RESULT`. Raises `RemoteError` if it is malformed."""
         _, items = unpack(message.payload)
-        lengths = (NUMBER_BYTES, None, 1) if len(items) == 3 else (NUMBER_BYTES, None)
+        lengths = (NUMBER_BYTES, None, 1) if len(items) == 3 else (NUMBER_BYTES, None)  # Older releases send no ping.
         number, result, *ping = expect(items, *lengths)
         tester = message.sender
         if tester is None or tester not in self.unanswered or int.from_bytes(number, "big") != self._number:
@@ -197,16 +196,20 @@ class DialBackResponder:
         self, message: m.DialledBack, members: Members, reach: m.UdpReach = m.UdpReach.INTERNET
     ) -> list[Message]:
         """Send the result of a test to the requester. `reach` is the scope of this node's own working UDP tunnels."""
-        result = message.found
-        octets = bytes((result.tcp, result.udp, result.outside)) if result is not None else b""
-        if result is not None and result.unpublished:
-            octets += ip_address(result.unpublished).packed
-        test_scope = m.UdpReach.PRIVATE if is_private(message.address) else m.UdpReach.INTERNET
-        if result is not None and result.tcp and not result.udp and reach < test_scope:
-            octets = bytes((result.outside,))
-        items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
+        items = [message.number.to_bytes(NUMBER_BYTES, "big"), _encode_result(message, reach)]
         member = members.get(message.member)
         if member is not None and member.record.protocol >= Since.PINGS:
             items.append(bytes((message.ping_answered,)))
         payload = pack(PayloadKind.DIAL_BACK_RESULT, items)
         return [m.SendMember(self._mesh, m.Channel.DIAL_BACK, message.member, payload)]
+
+
+def _encode_result(test: m.DialledBack, reach: m.UdpReach) -> bytes:
+    if (result := test.found) is None:
+        return b""
+    test_scope = m.UdpReach.PRIVATE if is_private(test.address) else m.UdpReach.INTERNET
+    is_inconclusive = result.tcp and not result.udp and reach < test_scope
+    if is_inconclusive:
+        return bytes((result.outside,))
+    address = ip_address(result.unpublished).packed if result.unpublished else b""
+    return bytes((result.tcp, result.udp, result.outside)) + address

@@ -28,7 +28,6 @@ INTERVAL_GROWTH = 4
 """The factor by which the interval grows after each round that changes nothing."""
 LONGEST_INTERVAL = 900.0
 FIRST_HOLD_DOWN = 30.0
-"""Seconds of the first hold-down."""
 MAX_HOLD_DOWN = 3600.0
 HOLD_RESET_AFTER = 4 * MAX_HOLD_DOWN
 """Seconds without a change after which the hold-down is reset."""

@@ -54,7 +54,6 @@ class OwnRelay:
                 self._peer_lag = message.seconds
 
     def update_record(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
-        """Put the currently chosen peers into the next record."""
         if writer.role is not Role.CLIENT:
             self._choice = None
             return

@@ -16,6 +16,8 @@ other peer, or has a node of release 0.1, a client counts as a peer if its certi
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Grant, Role
@@ -77,8 +79,6 @@ class OwnRole(Behaviour):
             case m.MembersChanged() | m.LivenessChanged() | m.RttsMeasured():
                 self._reachability.update(message, now)
 
-    # Choosing the role.
-
     def _reason_to_stay_peer(self) -> str:
         """For `status`: why this node must be a peer even if it is unreachable. Empty if there is no such reason."""
         own_devices = self._context.committer.stored.statics
@@ -111,6 +111,7 @@ class OwnRole(Behaviour):
         contents, before = self.record_contents(writer.certified.role), writer.wanted
         are_endpoints_provisional = self._settings.provisional and self._port_mapping is None
         if are_endpoints_provisional and contents.gossip and before.gossip:
+            # The new addresses are only a guess until the port mapping is done, so the published ones stay.
             wireguard = tuple(Endpoint(endpoint.host, self._interface.listen_port) for endpoint in before.wireguard)
             contents = replace(contents, gossip=before.gossip, wireguard=wireguard)
         writer.set_name(contents.name)
@@ -129,8 +130,6 @@ class OwnRole(Behaviour):
         """Whether this host has addresses of the same IP version as `nat_address`, and all of them are private."""
         own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == (":" in nat_address)]
         return bool(own) and all(map(is_private, own))
-
-    # Dial-back tests.
 
     def act(self, schedule: Schedule) -> list[Message]:
         # In a dry run there is no interface that could answer a test.
@@ -168,10 +167,8 @@ class OwnRole(Behaviour):
         """Handle a member's request for a test, the local result of that test, or a member's result for this node."""
         if isinstance(message, m.DialledBack):
             return self._responder.report_result(message, self._context.directory.members, self._udp_reach)
-        try:
+        with suppress(RemoteError):
             if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
                 return self._responder.start_test(message, self._context.directory.members, now)
             self._reachability.add_result(message, now)
-        except RemoteError:
-            pass
         return []

@@ -44,8 +44,6 @@ REQUESTERS_PER_NEW_PEER = 8
 
 
 class TesterSelector:
-    """Selects testers for the node `own`."""
-
     def __init__(self, own: NodeKey, random: Random) -> None:
         self._own = own
         self._random = random
@@ -183,7 +181,6 @@ class Reachability:
         """Whether a tester outside this node's network has answered since the endpoints last changed."""
         self.enabled = False
         self.last_outcome: Outcome | None = None
-        """The outcome of the last conclusive round."""
         self.nat_address: str | None = None
         """The address at which testers have reached this node although the host does not have it."""
 

@@ -23,7 +23,6 @@ from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 MAX_BACKUP_DEVICES = 64
-"""Devices for which one peer can be the backup."""
 
 
 def devices_backed_by(backup: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, Device]]) -> list[Device]:

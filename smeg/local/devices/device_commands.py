@@ -2,6 +2,7 @@
 
 The list of devices is saved first. Then it is published in an annex, and the devices are added to this node's WireGuard
 interface. A device without `details` comes from the older command `export --static`. On disk, devices are `statics`.
+A device may also have a backup peer (`spare` in requests and responses).
 """
 
 from __future__ import annotations
@@ -69,7 +70,6 @@ class DeviceCommands:
         self._served = served
         self._committer = context.committer
         self._labels: frozenset[str] = frozenset()
-        """The labels of the annexes that `announce` has set."""
 
     def announce(self) -> list[Message]:
         """Publish the saved devices, and request tunnels for them."""
@@ -86,15 +86,16 @@ class DeviceCommands:
         # A member may stay after its certificate has expired.
         until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
         expires = min(wall + (arguments.get("expires") or LIFETIME), until)
-        return self._save_added(self._with_new_device(arguments, expires))
+        others, added = self._new_device(arguments, expires)
+        return self._save_added(others, added)
 
     @method_handles(ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         lifetime = arguments.get("expires")
-        *others, added = self._with_new_device(arguments, self._context.wall() + lifetime if lifetime else NEVER)
+        others, added = self._new_device(arguments, self._context.wall() + lifetime if lifetime else NEVER)
         added = replace(added, details=with_address(self._context, self._details(added, arguments)))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
-        return self._save_added((*others, added), documents)
+        return self._save_added(others, added, documents)
 
     @method_handles(PREPARE_DEVICE)
     def prepare(self, arguments: PrepareDeviceRequest) -> Change[PreparedDevice]:
@@ -111,14 +112,14 @@ class DeviceCommands:
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
         default_expiry = NEVER if arguments.get("never_expires") else old.expires
         expires = context.wall() + lifetime if lifetime else default_expiry
-        others = without_device(self._committer.stored.statics, old.name)
-        *kept, new = devices = with_device(others, old.name, arguments["wireguard"], context.wall(), expires)
-        self._check_can_publish(devices)
+        remaining = without_device(self._committer.stored.statics, old.name)
+        *others, new = with_device(remaining, old.name, arguments["wireguard"], context.wall(), expires)
+        self._check_can_publish(others, new)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
         documents = carry_over(context, old, new, arguments.get("tags", ()))
-        return self._save_added((*kept, new), documents)
+        return self._save_added(others, new, documents)
 
     def _details(self, device: Device, arguments: AddDeviceRequest, renewed: Device | None = None) -> DeviceDetails:
         """The details that follow from the arguments, without an IPv4 address. Raises `LocalError`."""
@@ -129,30 +130,32 @@ class DeviceCommands:
         details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
         return with_config_file(self._context, details, arguments)
 
-    def _with_new_device(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[Device, ...]:
-        """This node's devices, with the new one appended. Raises `LocalError`."""
+    def _new_device(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[list[Device], Device]:
+        """This node's other devices, and the new one. Raises `LocalError`."""
         self._check_is_peer()
         name, wall = label_or_text(arguments["name"]), self._context.wall()
         directory = self._context.directory
         directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
-        devices = with_device(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
-        self._check_can_publish(devices)
-        return devices
+        *others, new = with_device(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
+        self._check_can_publish(others, new)
+        return others, new
 
-    def _check_can_publish(self, devices: tuple[Device, ...]) -> None:
-        """Raise `LocalError` unless the last of these devices, which is new, can be published."""
-        if self._committer.stored.planned is not None:
+    def _check_can_publish(self, others: list[Device], new: Device) -> None:
+        is_rotating_key = self._committer.stored.planned is not None
+        if is_rotating_key:
             message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
-        if devices[-1].wireguard in self._context.facts.evicted_devices:
+        if new.wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
-        if not self._context.publisher.annexes.fits(LABEL, body(devices)):
-            message = f"this peer already has {len(devices) - 1} devices, and no room for another"
+        if not self._context.publisher.annexes.fits(LABEL, body((*others, new))):
+            message = f"this peer already has {len(others)} devices, and no room for another"
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
 
-    def _save_added(self, devices: tuple[Device, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
-        mesh, publisher, added = self._context.mesh, self._context.publisher, devices[-1]
+    def _save_added(
+        self, others: list[Device], added: Device, documents: tuple[bytes, ...] = ()
+    ) -> Change[AddedDevice]:
+        mesh, publisher = self._context.mesh, self._context.publisher
         response: AddedDevice = {
             "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),
@@ -165,7 +168,7 @@ class DeviceCommands:
         }
         if (backup := backup_peer_of(added, self._context.directory.members)) is not None:
             response["spare"] = describe_backup_peer(self._context.directory.members[backup])
-        return replace(self._save_devices(devices, response), documents=documents)
+        return replace(self._save_devices((*others, added), response), documents=documents)
 
     @method_handles(DELETE_DEVICE)
     def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
@@ -209,6 +212,7 @@ class DeviceCommands:
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
 
     def _check_is_peer(self, new_device: str = "") -> None:
+        """Raise `LocalError` on a client. With the name of a `new_device`, the hint has the command to add it."""
         publisher = self._context.publisher
         if publisher.certified.role is not Role.PEER or not publisher.record.wireguard:
             members = self._context.directory.members.values()

@@ -39,7 +39,7 @@ class ServedDevices(Behaviour):
         self._own: tuple[Device, ...] = ()
         self._served = m.DevicesServed(context.mesh, ())
         self._seen = m.DevicesSeen(context.mesh, {}, {})
-        self._sightings: Mapping[bytes, HandshakeReport] = {}
+        self._reports: Mapping[bytes, HandshakeReport] = {}
         """The contents of the annex, which may not be published yet."""
         max_devices = MAX_DEVICES_PER_PEER + MAX_BACKUP_DEVICES
         self._takeovers = TokenBuckets(1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, None, max_devices)
@@ -60,7 +60,7 @@ class ServedDevices(Behaviour):
         devices = context.facts.devices.values()
         own_keys = {device.wireguard for device in own}
         excluded = own_keys | remembered_as_expired(context, (device for _, device in devices))
-        others = (each for each in devices if each[1].wireguard not in excluded)
+        others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
         backed_up = devices_backed_by(directory.own, directory.members, others)
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = own_keys | {device.wireguard for device in context.backup_devices}
@@ -72,7 +72,7 @@ class ServedDevices(Behaviour):
         enabled = (device for device in own if device.details is None or not device.details.disabled)
         self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), standby)
         self._problems = [*self._key_conflicts(), *_too_many(len(backed_up))]
-        self._update_at = 0.0 if keys or self._sightings else None
+        self._update_at = 0.0 if keys or self._reports else None
         return self._served
 
     def _has_two_peers(self, device: Device) -> bool:
@@ -83,28 +83,28 @@ class ServedDevices(Behaviour):
         if self._is_outdated:
             self.serve(self._own)
         if schedule.is_due(self._update_at):
-            self._update_sightings(schedule.now)
+            self._update_reports(schedule.now)
         return [] if self._served == before else [self._served]
 
-    def _update_sightings(self, now: float) -> None:
+    def _update_reports(self, now: float) -> None:
         wall, keys = self._context.wall(), [device.wireguard for device in (*self._own, *self._context.backup_devices)]
         self._update_at = None
-        before = {key: self._last_sighting(key) for key in keys}
-        current = {key: self._advance_sighting(key, last, wall, now) for key, last in before.items()}
-        self._sightings = current if any(_is_worth_publishing(before[key], current[key]) for key in keys) else before
-        self._context.publisher.annexes.set(device_sightings.LABEL, device_sightings.body(self._sightings))
+        before = {key: self._last_report(key) for key in keys}
+        current = {key: self._next_report(key, last, wall, now) for key, last in before.items()}
+        self._reports = current if any(_is_worth_publishing(before[key], current[key]) for key in keys) else before
+        self._context.publisher.annexes.set(device_sightings.LABEL, device_sightings.body(self._reports))
 
-    def _last_sighting(self, key: bytes) -> HandshakeReport:
-        """After a restart, or the loss of the database, only the published annex has the last sighting."""
+    def _last_report(self, key: bytes) -> HandshakeReport:
+        """After a restart, or the loss of the database, only the published annex has the last report."""
         published = published_report(self._directory.facts.annexes, self._directory.own, key)
-        last = self._sightings.get(key, NO_HANDSHAKE)
+        last = self._reports.get(key, NO_HANDSHAKE)
         return published if last == NO_HANDSHAKE or published.epoch > last.epoch else last
 
-    def _advance_sighting(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
-        epoch, other_turn = last.epoch, self._served.standby.get(key)
-        if other_turn is not None and self._seen.connected_standby.get(key) == other_turn and epoch <= other_turn:
+    def _next_report(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
+        epoch, other_epoch = last.epoch, self._served.standby.get(key)
+        if other_epoch is not None and self._seen.connected_standby.get(key) == other_epoch and epoch <= other_epoch:
             if self._takeovers.take(key, now):
-                epoch = min(other_turn + 1, MAX_EPOCH)
+                epoch = min(other_epoch + 1, MAX_EPOCH)
             else:
                 self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
         at = self._seen.handshakes.get(key, last.at)

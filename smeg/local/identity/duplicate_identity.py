@@ -44,7 +44,6 @@ MAX_CHALLENGE_INTERVAL = 60.0
 REQUIRED_ECHOES = 2
 """After a change, challenges are repeated until reflectors have mirrored this many back to the sender."""
 PAUSED_CHALLENGE_INTERVAL = 4.0
-"""The maximum seconds between two challenges of a paused daemon."""
 NONCE_LIFETIME = 10.0
 """Seconds for which a response to a challenge is accepted."""
 RESUME_AFTER = (20.0, 25.0)
@@ -76,10 +75,7 @@ class _SentChallenge(Struct):
 
 
 class Pause(Struct):
-    """The state of this daemon while it is paused."""
-
     mesh: str
-    """The mesh in which the duplicate was found."""
     since: float
     answered_at: float
     """The send time of the latest challenge that got a response."""
@@ -88,7 +84,7 @@ class Pause(Struct):
 
 
 class DuplicateDetector:
-    """One object serves all meshes, because they share the keys of the node. Times are monotonic seconds."""
+    """Sends, mirrors and responds to challenges in all meshes, which share the node's keys. Times are monotonic."""
 
     def __init__(self, keys: Keys, random: Random, now: float) -> None:
         self._identity = keys.identity
@@ -169,7 +165,7 @@ class DuplicateDetector:
         if self.pause is not None:
             self.pause.answered_at = max(self.pause.answered_at, challenge.sent_at)
         elif self._is_younger(response, challenge.sent_at, now):
-            self.pause = Pause(own.mesh, now, now, self._random.uniform(*RESUME_AFTER))
+            self.pause = Pause(own.mesh, since=now, answered_at=now, timeout=self._random.uniform(*RESUME_AFTER))
         else:
             state.reset_backoff()
         return []
@@ -183,12 +179,7 @@ class DuplicateDetector:
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         if self.pause is not None and schedule.is_due(self.pause.answered_at + self.pause.timeout):
-            self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
-            for mesh, state in self._meshes.items():
-                # The duplicate may have raised its counter after its last response, on learning of this pause.
-                self._used_counters[mesh] = max(state.duplicate_counter, state.config.counter) + COUNTER_SKIP
-            self._meshes.clear()
-            self._sent.clear()
+            self._resume(now)
         out: list[Message] = []
         for mesh, state in self._meshes.items():
             if mesh in self._used_counters:
@@ -196,6 +187,14 @@ class DuplicateDetector:
             if state.config.contacts and schedule.is_due(self._next_challenge_at(state)):
                 out += self._send_challenge(state, now)
         return out
+
+    def _resume(self, now: float) -> None:
+        self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
+        for mesh, state in self._meshes.items():
+            # The duplicate may have raised its counter after its last response, on learning of this pause.
+            self._used_counters[mesh] = max(state.duplicate_counter, state.config.counter) + COUNTER_SKIP
+        self._meshes.clear()
+        self._sent.clear()
 
     def _next_challenge_at(self, state: _MeshState) -> float | None:
         if self.pause is not None:

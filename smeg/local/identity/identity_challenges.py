@@ -19,7 +19,6 @@ from smeg.documents.keys import Secret
 from smeg.errors import RemoteError
 
 RANDOM_BYTES = 8
-"""The length of a daemon's id, and of a nonce."""
 _MAC_BYTES = 16
 _FORMAT = struct.Struct(f">B{RANDOM_BYTES}s{RANDOM_BYTES}sdQQ")
 MESSAGE_BYTES = _FORMAT.size + _MAC_BYTES

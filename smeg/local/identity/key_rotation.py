@@ -30,7 +30,6 @@ from smeg.schedule import Schedule
 
 DAY = 24 * 3600
 CHECK_INTERVAL = 30.0
-"""Seconds between two checks whether the old key can be deleted."""
 KEEP_FORMER_KEY = 120
 """Seconds for which the old key stays on disk after it expires, because its interface has to be removed first."""
 
@@ -75,8 +74,8 @@ class KeyRotation(Behaviour):
             return self._end_overlap()
         if stored.planned is not None:
             return Change(response={**self._response(stored.planned), "already": True, "changed": False})
-        if stored.statics:  # This node's own devices.
-            message = f"{len(stored.statics)} devices without smeg-node connect to this node with its current key"
+        if own_devices := stored.statics:
+            message = f"{len(own_devices)} devices without smeg-node connect to this node with its current key"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
         if devices := still_valid(self._context.backup_devices, self._wall()):
@@ -93,7 +92,6 @@ class KeyRotation(Behaviour):
         return self._change_keys(replace(stored, planned=planned), self._response(planned))
 
     def _end_overlap(self) -> Change[Rotated]:
-        """End the overlap early. Raises `LocalError`."""
         stored, wall = self._committer.stored, self._wall()
         former, certified_former = stored.former, self._publisher.certified.former
         if former is None or certified_former is None or certified_former.until <= wall:

@@ -25,7 +25,6 @@ from smeg.schedule import Schedule
 WARNING_PERIOD = 30 * DAY
 """In seconds. An admin should have renewed the certificate before it gets this close to its expiry."""
 CHECK_INTERVAL = 600.0
-"""Seconds between two checks of the certificate."""
 _PROBLEMS = {
     Verdict.EXPIRED: (
         MEMBERSHIP_EXPIRED,

@@ -32,7 +32,7 @@ the same time."""
 
 
 class PresenceReporter(Behaviour):
-    """All days are counted from 1970."""
+    """A background task that renews the report. All days are counted from 1970."""
 
     def __init__(self, context: MeshContext) -> None:
         self._own = context.directory.own
@@ -83,10 +83,8 @@ class PresenceReporter(Behaviour):
         last, today = read_presence_report(writer.wanted.presence_report), self._today()
         if today is None or (last is not None and abs(today - last.day) < MONTH and not self._needs_recheck):
             return
+        self._needs_recheck = not self._needs_recheck  # Each new report is rechecked once.
         if self._needs_recheck:
-            self._needs_recheck = False
-        else:
-            self._needs_recheck = True
             self._check_at = now + STARTUP_GRACE
             self._previously_seen = last.seen if last is not None else {}
         if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:

@@ -43,7 +43,7 @@ RETRY_AFTER_SECONDS = 10.0
 
 
 class OwnProfile(Behaviour):
-    """The mesh's files keep only what commands have set. The published profile has the configured values on top."""
+    """Publishes the profile that commands have saved on disk, with the configured values on top."""
 
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self._context = context

@@ -31,7 +31,6 @@ class ReflectorChoice(Behaviour):
         self._reflectors: list[Contact] | None = None
         """Cached, because a peer may monitor thousands of members. None after a change."""
         self._foreign_hash = b""
-        """The hash of the latest foreign record."""
         self._foreign_endpoints: tuple[Endpoint, ...] = ()
         self._foreign_until: float | None = None
 
