@@ -1,7 +1,8 @@
 """Signs the admin documents other than plain evictions. `removes.py` defines their types, and parses them.
 
 To *seal* is to serialise and sign. In all functions, `by` is the signing admin's certificate, `seed` its secret key,
-and `at` the time in seconds since 1970. The root key can sign admin changes too, under `root_certificate`.
+and `at` the time in seconds since 1970. Where there is no `at`, `serial` is that time. The root key can sign admin
+changes too, under `root_certificate`.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, token_fie
 
 def root_certificate(root: Secret) -> Document:
     """The deterministic, self-signed admin certificate of the root key."""
-    return new_admin(root, node_key(root), 0, Grant(Role.PEER, ALL_PREFIXES, True, MAX_TIME))
+    return new_admin(root, node_key(root), 0, Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=MAX_TIME))
 
 
 def seal_admin_change(
@@ -106,8 +107,7 @@ def seal_permanent_eviction(
 ) -> Document:
     """Sign a permanent copy of an eviction. Otherwise a later eviction of the same node would replace it, along with
     its revocation of the invitation and its list of staying nodes."""
-    subject = eviction.subject
-    invite = eviction.invite
+    subject, invite = eviction.subject, eviction.invite
     fields = admin_fields(per_admin_key(subject, invite, node_key(seed)), eviction.serial, by, staying)
     fields |= invite_fields(invite, closed)
     return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)

@@ -129,7 +129,7 @@ class Renewal(Struct, frozen=True):
     invite: bytes = b""
     """Hash of the invitation with which the node has joined; empty if it needed none."""
     host: bytes = b""
-    """The key of the peer that admitted the node; empty if no peer did."""
+    """The key of the countersigner (the peer that admitted the node); empty if no peer did."""
     former: FormerKey | None = None
     """The former WireGuard key, if the node has replaced it."""
 
@@ -208,7 +208,7 @@ def new_node(
     fields: dict[str, object] = {"issuer": encode(issuer.hash), "key": encode(key), "wireguard": encode(wireguard)}
     fields |= {"curve": encode(curve), "serial": serial, **_grant_fields(grant)}
     if proof:
-        # The format has the proof in four pieces that are as long as keys.
+        # The wire format splits the proof into four key-sized pieces.
         fields["proof"] = [encode(proof[at : at + KEY_BYTES]) for at in range(0, PROOF_BYTES, KEY_BYTES)]
     if renewal is not None:
         fields["renewed"] = renewal.at

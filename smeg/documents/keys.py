@@ -125,9 +125,8 @@ def possession_proof(secret: Secret, other: bytes, message: bytes) -> bytes:
 
     It is a BLAKE2b MAC of 32 bytes, keyed with the Diffie-Hellman value of the two sides. Raises `RemoteError`.
     """
-    return hashlib.blake2b(
-        message, key=shared_secret(secret, other), digest_size=32, person=b"smeg-possession"
-    ).digest()
+    mac_key = shared_secret(secret, other)
+    return hashlib.blake2b(message, key=mac_key, digest_size=32, person=b"smeg-possession").digest()
 
 
 def _key_bytes(secret: Secret) -> bytes:

@@ -140,23 +140,23 @@ def _printable_in_all_releases(description: str) -> str:
     character that its version of Unicode does not know."""
     if description.isascii():
         return description
-    return "".join(
-        character
-        for character in without_shaping(description)
-        if character.isprintable() and (ucd_3_2_0.category(character) != "Cn" or _OLD_EMOJI.match(character))
-    )
+    return "".join(each for each in without_shaping(description) if each.isprintable() and _is_old_character(each))
+
+
+def _is_old_character(character: str) -> bool:
+    is_assigned_in_unicode_3_2 = ucd_3_2_0.category(character) != "Cn"
+    return is_assigned_in_unicode_3_2 or _OLD_EMOJI.match(character) is not None
 
 
 EMPTY_PROFILE = NodeProfile()
-"""The empty profile. Thousands of records share it."""
+"""Thousands of records share this object."""
 
 
 def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     """Read the profile in the fields of a record. Other fields are ignored. Raises `ValueError`."""
     if not any(name in fields for name in FIELDS):
         return EMPTY_PROFILE
-    alias = fields.get("alias", "")
-    description = fields.get("description", "")
+    alias, description = fields.get("alias", ""), fields.get("description", "")
     if not isinstance(alias, str):
         raise ValueError("the alias is not text")
     if not isinstance(description, str):

@@ -69,7 +69,7 @@ class Record(Struct, frozen=True):
     """For clients: first the relay, which is the peer through which the client is reached, then the peers with which
     the client keeps direct tunnels."""
     floor: int = 0
-    """Annexes of this node with a lower counter are void."""
+    """A low-water mark: the annexes of this node with lower counters are void."""
     profile: NodeProfile = EMPTY_PROFILE
     protocol: int = 1
     """The version of gossip that the node understands: see `smeg/gossip_versions.py`."""
@@ -139,6 +139,15 @@ class CertifiedNode:
     """The time of the countersignature, or else the serial number. In seconds since 1970."""
     sponsor: NodeKey = NO_SPONSOR
     """The nearest countersigner in its chain that is not ephemeral. Token uses are counted per sponsor."""
+
+    @property
+    def raw_certificate(self) -> bytes:
+        return self.raw_certificates[0]
+
+    @property
+    def raw_credential(self) -> bytes:
+        """The countersignature, or the node certificate if an admin has issued it."""
+        return self.raw_certificates[-1]
 
     @property
     def role(self) -> Role:
@@ -225,7 +234,7 @@ class Route(Struct, frozen=True):
 
 
 class OwnRecord(Struct, frozen=True):
-    """The contents of a node's own record. `seal_record` signs them."""
+    """The fields of this node's `Record`, before `seal_record` signs them."""
 
     name: str
     gossip: tuple[Endpoint, ...] = ()
@@ -276,11 +285,8 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
     if own.lease_end:
         fields["ends"] = own.lease_end
     # Optional fields are dropped, the last one first, until the record fits into its size limit.
-    optional = {
-        name: encode(each) for name, each in (("tally", own.tally), ("attendance", own.presence_report)) if each
-    }
-    if own.version:
-        optional["version"] = own.version
+    optional = {"tally": encode(own.tally), "attendance": encode(own.presence_report), "version": own.version}
+    optional = {name: text for name, text in optional.items() if text}
     while True:
         document = seal(Kind.RECORD, mesh, {**own.extra, **fields, **optional}, seed)
         if len(document.raw) <= MAX_RECORD_BYTES or not optional:

@@ -6,7 +6,7 @@
 | `NodeEviction` | An admin evicts a node. | that of the node |
 | `PermanentEviction` | A permanent copy, which no later eviction replaces. | `per_admin_key` |
 | `InviteRevocation` | An invitation is cancelled or has expired. | `per_admin_key` |
-| `ExpiredTokens` | Of my tokens that expired before this time, only these still have users. | `per_admin_key` |
+| `ExpiredTokens` | Of an admin's tokens that expired before a time, only these still have users. | `per_admin_key` |
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
 | `Confirmation` | These members stay even if their invitations are overused. | `confirmation_key` |
 | `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `per_admin_key` |
@@ -16,7 +16,7 @@
 They share one format so that release 0.1, which knows only the first two, still stores and forwards the others: it
 reads them as evictions of nodes that do not exist (`remove_keys.py`). `admin_documents.py` signs them.
 
-A new type needs a class here, a case in `_with_real_type`, a key in `remove_keys.py`, and a function that signs it.
+A new type needs a class here, a case in `_typed_by_subject`, a key in `remove_keys.py`, and a function that signs it.
 Replicas then store it without further changes, and the other actors find it in `MeshFacts.settings.documents`.
 """
 
@@ -165,7 +165,7 @@ class ExpiredTokens(AdminDocument, frozen=True, kw_only=True):
 
     @property
     def period(self) -> int:
-        return (self.before - 1) // PERIOD_SECONDS
+        return _period_ending_at(self.before)
 
     def expected_key(self, signer: bytes) -> NodeKey:
         return per_admin_key(self.subject, b"", signer)
@@ -227,6 +227,10 @@ class ForgottenRecords(AdminDocument, frozen=True, kw_only=True):
 class HistoryList(AdminDocument, frozen=True, kw_only=True):
     entries: frozenset[bytes]
     """Ids of entries of the history, 8 bytes each."""
+
+
+def _period_ending_at(time: int) -> int:
+    return (time - 1) // PERIOD_SECONDS
 
 
 def key_prefixes(nodes: Iterable[NodeKey]) -> frozenset[bytes]:
@@ -334,8 +338,7 @@ def _admin_attributes(document: AdminDocument) -> dict[str, Any]:
 
 def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     """Convert a document that was parsed as an eviction to its actual type, by the fields that later releases added."""
-    common = _admin_attributes(eviction)
-    listed = eviction.staying
+    common, listed = _admin_attributes(eviction), eviction.staying
     admin = fields.blob("admin", MAX_DOCUMENT)
     appoints = fields.flag("appoints")
     part = fields.integer("part", 0, MAX_PARTS - 1, default=0)
@@ -347,8 +350,12 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
         return AdminChange(**common, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
     if confirms:
         return Confirmation(**common, members=listed, part=confirms)
-    if not isinstance(eviction, PermanentEviction):
-        return eviction
+    return _typed_by_subject(eviction, fields, part, parts) if isinstance(eviction, PermanentEviction) else eviction
+
+
+def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, parts: int) -> AdminDocument:
+    """Recognise the types whose `subject` is derived from their contents. If none matches, it really is an eviction."""
+    common, listed = _admin_attributes(eviction), eviction.staying
     common["token"] = read_token_summary(fields.unchecked("token"))
     if eviction.invite:
         if eviction.subject != cancellation_key(eviction.invite):
@@ -363,7 +370,7 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     except RemoteError:
         # Older releases do not know these fields and accept the document. Members must agree.
         return eviction
-    if before and eviction.subject == expired_tokens_key(eviction.by, (before - 1) // PERIOD_SECONDS):
+    if before and eviction.subject == expired_tokens_key(eviction.by, _period_ending_at(before)):
         return ExpiredTokens(**_admin_attributes(eviction), before=before, in_use=listed)
     if not setting or eviction.subject != setting_key(setting, eviction.serial, part):
         return eviction

@@ -76,9 +76,8 @@ def signed_part(kind: Kind, body: bytes) -> bytes:
 
 def seal(kind: Kind, mesh: str, fields: Mapping[str, Any], seed: Secret) -> Document:
     """Serialise and sign a document. `fields` are JSON values: `encode` turns bytes into text for them."""
-    body = {"kind": kind.value, "mesh": mesh, **fields}
-    encoded = orjson.dumps(body)
-    raw = sign(seed, signed_part(kind, encoded)) + encoded
+    body = orjson.dumps({"kind": kind.value, "mesh": mesh, **fields})
+    raw = sign(seed, signed_part(kind, body)) + body
     return Document(kind, mesh, raw, document_hash(raw))
 
 
@@ -93,7 +92,8 @@ def lower_hash_wins(digest: bytes) -> bytes:
 
 def read(raw: bytes) -> Document:
     """Parse a document without checking its signature. Raises `RemoteError`."""
-    return parse(raw)[0]
+    document, _ = parse(raw)
+    return document
 
 
 def parse(raw: bytes) -> tuple[Document, Fields]:

@@ -131,7 +131,8 @@ def read_token(text: str, given_at: str = "") -> Token:
     except (RemoteError, ValueError, TypeError, KeyError, AttributeError) as error:
         raise LocalError("token-damaged", f"this token cannot be read: {error}", "ask for a new one") from error
     if given_at and contacts:
-        contacts = (replace(contacts[0], found=_parse_code_endpoint(given_at)), *contacts[1:])
+        server, *others = contacts
+        contacts = (replace(server, found=_parse_code_endpoint(given_at)), *others)
     return Token(name, admin, invite, seed, contacts, via)
 
 
@@ -159,18 +160,15 @@ def _decode_content(text: str) -> bytes:
         raise LocalError("token-empty", "no token was given", "paste the whole line that `smeg-cli invite` printed")
     if not text.startswith(TOKEN_PREFIX):
         if re.match(r"smeg\d+\.", text):
-            raise LocalError(
-                "token-newer", "this token is from another version of smegmesh", "upgrade smegmesh, then try again"
-            )
-        raise LocalError(
-            "token-damaged", f"this is not a token: a token begins with {TOKEN_PREFIX!r}", "copy the whole line"
-        )
+            message = "this token is from another version of smegmesh"
+            raise LocalError("token-newer", message, "upgrade smegmesh, then try again")
+        message = f"this is not a token: a token begins with {TOKEN_PREFIX!r}"
+        raise LocalError("token-damaged", message, "copy the whole line")
     if SEPARATOR in text:
         raise LocalError("token-damaged", "this text has two or more different tokens", "keep only the one to use")
     if len(text) > MAX_TOKEN_CHARACTERS:
-        raise LocalError(
-            "token-damaged", f"this is too long to be a token ({len(text)} characters)", "copy only that one line"
-        )
+        message = f"this is too long to be a token ({len(text)} characters)"
+        raise LocalError("token-damaged", message, "copy only that one line")
     encoded = text[len(TOKEN_PREFIX) :]
     if invalid := re.search(r"[^A-Za-z0-9_-]", encoded):
         message = f"this token contains {invalid[0]!r}, which cannot be in a token"

@@ -8,6 +8,7 @@ takes the highest version number, so a daemon signs a copy whenever the winner d
 from __future__ import annotations
 
 from collections.abc import Mapping
+from operator import itemgetter
 from typing import Any
 
 from msgspec import Struct, field
@@ -56,16 +57,18 @@ class CausalContext(Struct, frozen=True):
 
 
 def has_seen(seen: VersionVector, change: ChangeId) -> bool:
-    return seen.get(change[0], 0) >= change[1]
+    admin, number = change
+    return seen.get(admin, 0) >= number
 
 
 def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
-    checked = sorted(causal_context.in_future.items(), key=lambda item: item[0][1], reverse=True)[:MAX_LISTED]
+    verdicts = causal_context.in_future.items()
+    checked = [{"by": encode(by), "version": number, "future": future} for (by, number), future in verdicts]
     content: dict[str, Any] = {
         "seen": _vector_as_json(causal_context.seen),
         "copy": causal_context.is_copy,
         "disputed": causal_context.last_conflicting_number,
-        "checked": [{"by": encode(by), "version": number, "future": future} for (by, number), future in checked],
+        "checked": sorted(checked, key=itemgetter("version"), reverse=True)[:MAX_LISTED],
     }
     if (original := causal_context.original) is not None:
         content["original"] = {
@@ -80,8 +83,8 @@ def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
 
 
 def _vector_as_json(seen: VersionVector) -> list[dict[str, Any]]:
-    newest = sorted(seen.items(), key=lambda item: (item[1], item[0]), reverse=True)[:MAX_LISTED]
-    return [{"by": encode(by), "version": number} for by, number in newest]
+    newest = sorted(((number, by) for by, number in seen.items()), reverse=True)[:MAX_LISTED]
+    return [{"by": encode(by), "version": number} for number, by in newest]
 
 
 def read_causal_context(content: object, version: int) -> CausalContext | None:
@@ -106,9 +109,8 @@ def read_causal_context(content: object, version: int) -> CausalContext | None:
 def _read_original(fields: Fields, number_limit: int) -> SettingChange:
     by, number = _read_id(fields, number_limit)
     at, seen = fields.integer("at", 0, MAX_TIME), _read_vector(fields, number)
-    return SettingChange(
-        by, number, at, seen, fields.octets("hash", PREFIX_BYTES), fields.flag("old"), fields.optional_digest("admin")
-    )
+    hash_, is_legacy = fields.octets("hash", PREFIX_BYTES), fields.flag("old")
+    return SettingChange(by, number, at, seen, hash_, is_legacy, fields.optional_digest("admin"))
 
 
 def _read_vector(fields: Fields, number_limit: int) -> VersionVector:

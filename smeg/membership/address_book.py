@@ -1,8 +1,8 @@
 """Maps the CURVE keys of gossip connections to members, and members to the endpoints at which they can be dialled.
 
-A connection authenticates one CURVE (ZeroMQ transport) key and serves all meshes, so membership is checked per mesh. A
-non-member may only ask to join, or respond after this node has dialled it. The sender
-of a message is determined by the connection's key alone.
+A connection authenticates one CURVE (ZeroMQ transport) key, and that key alone determines the sender of a message. A
+connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or respond to a
+dial.
 """
 
 from __future__ import annotations
@@ -53,6 +53,7 @@ class AddressBook:
     def __init__(self) -> None:
         self._members: dict[str, Members] = {}
         self._dialled: dict[tuple[str, bytes], tuple[Endpoint, ...]] = {}
+        """By mesh and CURVE key: the endpoints that this node was told to dial."""
         self._untrusted: set[tuple[str, bytes]] = set()
         """The dialled keys that have not yet proven their membership."""
         self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
@@ -72,7 +73,7 @@ class AddressBook:
         self._members.pop(mesh, None)
         self._code_endpoints.pop(mesh, None)
         self._reflectors.pop(mesh, None)
-        self._dialled = {key: endpoints for key, endpoints in self._dialled.items() if key[0] != mesh}
+        self._dialled = {(other, curve): to for (other, curve), to in self._dialled.items() if other != mesh}
         self._untrusted &= self._dialled.keys()
 
     def dialled(self, message: m.Dial) -> None:
@@ -85,8 +86,8 @@ class AddressBook:
         self._dialled[key] = message.endpoints
 
     def add_reflector(self, message: m.SendToKeyHolders) -> None:
-        """Record the receiver of a duplicate-identity challenge. A daemon that has paused because of a duplicate knows
-        no members, but must still accept the responses."""
+        """Record the receiver of a challenge that detects clones of this node. A daemon that has paused because a clone
+        runs knows no members, but must still accept the responses (`Channel.TWINS`)."""
         if message.mesh not in self._members:
             self._reflectors.setdefault(message.mesh, set()).add(message.curve)
 

@@ -61,13 +61,9 @@ class Admins:
         An admin with a renewed certificate appears with both certificates, the newer one later.
         """
         removals = self._valid_removals()
-        admins = [
-            admin
-            for admin in self._chain.issuers.values()
-            if isinstance(admin, AdminCertificate)
-            and admin.key != admin.root
-            and not any(removal.covers(admin) for removal in removals)
-        ]
+        certificates = (each for each in self._chain.issuers.values() if isinstance(each, AdminCertificate))
+        not_root = (each for each in certificates if each.key != each.root)
+        admins = (each for each in not_root if not any(removal.covers(each) for removal in removals))
         return tuple(sorted(admins, key=_seniority))
 
     def _valid_removals(self) -> list[AdminRemoval]:
@@ -109,13 +105,11 @@ def _resolve(removals: list[AdminRemoval]) -> list[AdminRemoval]:
     valid: list[AdminRemoval] = []
     while removals:
         unchallenged = [removal for removal in removals if not any(_contests(other, removal) for other in removals)]
-        accepted = unchallenged or removals[:1]
+        most_senior = removals[0]
+        accepted = unchallenged or [most_senior]
         valid += accepted
-        removals = [
-            removal
-            for removal in removals
-            if removal not in accepted and not any(_contests(one, removal) for one in accepted)
-        ]
+        undecided = (removal for removal in removals if removal not in accepted)
+        removals = [removal for removal in undecided if not any(_contests(one, removal) for one in accepted)]
     return valid
 
 

@@ -3,8 +3,8 @@
 `countersign` runs the checks in order, and each refusal has its own error code. The joining node
 (`smeg/local/joining.py`) then publishes its first node record, which makes it a member.
 
-Any peer may admit a node while the token has a use left, so there is no single point of failure. A peer counts its
-own countersignatures immediately, so it never spends one use twice.
+A token carries an invitation certificate. Any peer may admit a node while the token has a use left, so there is no
+single point of failure. A peer counts its own countersignatures immediately, so it never spends one use twice.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from smeg.wire import PayloadKind, chunks, expect, pack
 
 MAX_CLOCK_LAG = 600
 """Seconds by which a peer's clock may be behind the clock of an admin whose tokens it accepts."""
+_END_MARKER = b""
 _GET_NEW_TOKEN = "run `smeg-cli invite` on an admin's machine to get a new one"
 
 
@@ -47,7 +48,7 @@ class MembershipEnded(RemoteError):
 
 
 class Admission:
-    """`identity` is this node's signing key, `curve` its CURVE secret key, and `wall` returns seconds since 1970."""
+    """Answers joining nodes. `identity` and `curve` are this node's secret keys, and `wall` returns Unix time."""
 
     def __init__(self, store: DocumentStore, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
         self._chain = store.chain
@@ -75,7 +76,8 @@ class Admission:
         """Handle a `JOIN_REQUEST`: certificates, then a proof of the WireGuard key. Raises `RemoteError`."""
         if len(request) < 2:
             raise RemoteError("malformed", "the request to join has no certificates or no proof")
-        return self.countersign(request[:-1], request[-1], curve)
+        *certificates, proof = request
+        return self.countersign(certificates, proof, curve)
 
     def welcome(self, certified: CertifiedNode) -> Iterator[bytes]:
         """The payloads for a node that was admitted: its certificates, and before them
@@ -87,7 +89,8 @@ class Admission:
         for document in self._replica.admin_documents.values():
             if isinstance(document, SettingPart) and document.setting == SETTING:
                 rules.update(dict.fromkeys(self._chain.with_issuers(document)))
-        earlier = (*self._replica.statements(certified.node), *self._replica.sorted_annexes(certified.node)[-1:])
+        newest_annex = self._replica.sorted_annexes(certified.node)[-1:]
+        earlier = (*self._replica.statements(certified.node), *newest_annex)
         certificates = self._chain.ancestry([certified.credential])
         return chunks(PayloadKind.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
 
@@ -104,23 +107,12 @@ class Admission:
         if not verify(invite.key, proof, token_proof_message(curve, x25519_public(self._curve))):
             raise RemoteError("no-possession", "the holder of the token did not sign this request")
         self._chain.verify_invite(invite, {admin.document.hash: admin})
-        return chunks(PayloadKind.CREDENTIAL, [*self._chain.ancestry([self._own_certified().credential]), b""])
+        return chunks(PayloadKind.CREDENTIAL, [*self._chain.ancestry([self._own_certified().credential]), _END_MARKER])
 
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> CertifiedNode:
         """Admit the holder of the CURVE key `curve` if `documents` allow it. Raises `RemoteError`."""
         own = self._own_certified()
-        attached: dict[bytes, Certificate] = {}
-        certificate: NodeCertificate | None = None
-        for raw in documents:
-            statement = self._verifier.read(raw)
-            check_mesh(statement, self._chain.mesh)
-            if isinstance(statement, (Record, Remove, Annex)):
-                raise RemoteError("malformed", "the request to join has documents that are not certificates")
-            attached[statement.document.hash] = statement
-            if isinstance(statement, NodeCertificate):
-                certificate = statement
-        if certificate is None:
-            raise RemoteError("malformed", "the request to join has no node certificate")
+        certificate, attached = self._parse_certificates(documents)
         invite = self._chain.check_request(certificate, attached)
         self._check_keys(certificate, proof, curve)
         self._check_earlier_membership(certificate)
@@ -135,8 +127,23 @@ class Admission:
         assert isinstance(countersignature, Countersignature)
         return self._chain.verify_credential(signed.hash, {**attached, signed.hash: countersignature})
 
+    def _parse_certificates(self, documents: list[bytes]) -> tuple[NodeCertificate, dict[bytes, Certificate]]:
+        """The last node certificate in a join request, and all its certificates by hash."""
+        attached: dict[bytes, Certificate] = {}
+        node_certificate: NodeCertificate | None = None
+        for parsed in map(self._verifier.read, documents):
+            check_mesh(parsed, self._chain.mesh)
+            if isinstance(parsed, (Record, Remove, Annex)):
+                raise RemoteError("malformed", "the request to join has documents that are not certificates")
+            attached[parsed.document.hash] = parsed
+            if isinstance(parsed, NodeCertificate):
+                node_certificate = parsed
+        if node_certificate is None:
+            raise RemoteError("malformed", "the request to join has no node certificate")
+        return node_certificate, attached
+
     def _timestamp(self, invite: InviteCertificate, own: CertifiedNode) -> int:
-        """The timestamp for a countersignature. An ephemeral member's drives GC, so the clock error is corrected."""
+        """The timestamp for a countersignature. An ephemeral member's lease starts then, so skew is corrected."""
         if not invite.grant.ephemeral:
             return self._wall()
         return max(0, min(self._wall() - self.clock_error, invite.deadline, own.expires - 1))
@@ -146,9 +153,8 @@ class Admission:
         if certified is None or certified.node not in self._roster.members:
             raise RemoteError("not-a-member", "the node that was asked is not a member itself", "ask another member")
         if certified.role is not Role.PEER:
-            raise RemoteError(
-                "no-authority", "the node that was asked is a client, which cannot admit others", "ask a peer"
-            )
+            message = "the node that was asked is a client, which cannot admit others"
+            raise RemoteError("no-authority", message, "ask a peer")
         if certified.expires <= self._wall():
             message = "no admin has renewed the certificate of the node that was asked, so it cannot admit others"
             raise RemoteError("no-authority", message, "start smeg-node on an admin's machine")
@@ -179,19 +185,15 @@ class Admission:
         if invite.serial < self.tokens_since:
             message = "the node that was asked has lost its database since this token was created"
             raise RemoteError("token-revoked", message, _GET_NEW_TOKEN)
-        invitation = invite.document.hash
-        if self._roster.removals.is_invite_void(invitation):
-            raise RemoteError(
-                "token-revoked", "this token was cancelled, or a node that had used it was evicted", _GET_NEW_TOKEN
-            )
-        if not self._roster.admins.is_in_force(invite.issuer, invitation):
-            raise RemoteError(
-                "token-revoked", "the admin who created this token is no longer an admin", "ask another admin"
-            )
+        if self._roster.removals.is_invite_void(invite.document.hash):
+            message = "this token was cancelled, or a node that had used it was evicted"
+            raise RemoteError("token-revoked", message, _GET_NEW_TOKEN)
+        if not self._roster.admins.is_in_force(invite.issuer, invite.document.hash):
+            message = "the admin who created this token is no longer an admin"
+            raise RemoteError("token-revoked", message, "ask another admin")
         if self._count_other_users(certificate.key, invite) >= invite.uses:
-            raise RemoteError(
-                "token-used", f"this token has no uses left ({invite.uses} of {invite.uses})", _GET_NEW_TOKEN
-            )
+            message = f"this token has no uses left ({invite.uses} of {invite.uses})"
+            raise RemoteError("token-used", message, _GET_NEW_TOKEN)
 
     def _count_other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
         """How many other nodes have used an invitation. Garbage-collected uses survive only as counts (tallies), which
@@ -209,9 +211,8 @@ class Admission:
             raise MembershipEnded(eviction, "evicted", "this node was evicted", "ask an admin for a new invitation")
         leave = self._replica.leaves.get(certificate.key)
         if leave is not None and leave.serial > certificate.serial:
-            raise MembershipEnded(
-                leave, "old-serial", "this certificate is older than one that has ended", "join again"
-            )
+            message = "this certificate is older than one that has ended"
+            raise MembershipEnded(leave, "old-serial", message, "join again")
 
 
 def refusal_payloads(error: RemoteError) -> list[bytes]:
@@ -219,7 +220,5 @@ def refusal_payloads(error: RemoteError) -> list[bytes]:
     which serial number its certificate needs."""
     problem = error.problem
     ended = [pack(PayloadKind.ADMITTED, [error.remove.raw])] if isinstance(error, MembershipEnded) else []
-    return [
-        *ended,
-        pack(PayloadKind.REFUSED, [text.encode() for text in (problem.code, problem.message, problem.hint)]),
-    ]
+    refusal = pack(PayloadKind.REFUSED, [text.encode() for text in (problem.code, problem.message, problem.hint)])
+    return [*ended, refusal]

@@ -49,8 +49,6 @@ class CertificateStore:
         self._countersignatures = other._countersignatures
         self._unsaved = dict(other._unsaved)
 
-    # Finding certificates and nodes.
-
     def __contains__(self, certificate: bytes) -> bool:
         return certificate in self.issuers or certificate in self.credentials or certificate in self._countersignatures
 
@@ -67,7 +65,7 @@ class CertificateStore:
 
     def node_certificate(self, certified: CertifiedNode) -> NodeCertificate:
         """The certificate of a node. It is parsed again, because only its bytes are stored."""
-        certificate = self._verifier.read(certified.raw_certificates[0])
+        certificate = self._verifier.read(certified.raw_certificate)
         assert isinstance(certificate, NodeCertificate)
         return certificate
 
@@ -137,7 +135,7 @@ class CertificateStore:
                 yield digest, [self.issuers[digest].document.raw]
             elif certified.certificate in node_certificates:
                 # This is a second countersignature of the same certificate.
-                yield digest, list(certified.raw_certificates[1:])
+                yield digest, [certified.raw_credential]
             else:
                 node_certificates.add(certified.certificate)
                 yield digest, list(certified.raw_certificates)
@@ -150,8 +148,6 @@ class CertificateStore:
         issuer = certified.invite or certified.admin
         return (issuer,) if certified.parent is None else (issuer, certified.parent.credential)
 
-    # Storing and dropping.
-
     def _store_issuer(self, certificate: AdminCertificate | InviteCertificate) -> None:
         self.issuers = self.issuers.set(certificate.document.hash, certificate)
         self._unsaved[certificate.document.hash] = certificate.document.raw
@@ -159,11 +155,14 @@ class CertificateStore:
     def _store_node(self, certified: CertifiedNode) -> None:
         self.credentials = self.credentials.set(certified.credential, certified)
         if certified.certificate not in self._countersignatures:
-            self._unsaved[certified.certificate] = certified.raw_certificates[0]
+            self._unsaved[certified.certificate] = certified.raw_certificate
         if certified.parent is not None:
-            self._unsaved[certified.credential] = certified.raw_certificates[1]
-            lowest = min(certified.credential, self._countersignatures.get(certified.certificate, certified.credential))
-            self._countersignatures = self._countersignatures.set(certified.certificate, lowest)
+            self._unsaved[certified.credential] = certified.raw_credential
+            self._index_countersignature(certified.certificate, certified.credential)
+
+    def _index_countersignature(self, certificate: bytes, countersignature: bytes) -> None:
+        lowest = min(countersignature, self._countersignatures.get(certificate, countersignature))
+        self._countersignatures = self._countersignatures.set(certificate, lowest)
 
     def drop_unused(self, credential: bytes, in_use: Callable[[CertifiedNode], bool]) -> list[bytes]:
         """Drop a credential, and then those of its countersigners, until one is in use or is the ancestor of another.
@@ -207,12 +206,9 @@ class CertificateStore:
         certificates = {certified.certificate for certified in dropped if certified.parent is not None}
         for certificate in certificates:
             self._countersignatures = self._countersignatures.delete(certificate)
-        remaining = sorted(
-            (key, each.certificate) for key, each in self.credentials.items() if each.certificate in certificates
-        )
-        self._countersignatures = self._countersignatures.update(
-            {certificate: key for key, certificate in remaining[::-1]}
-        )
+        for credential, other in self.credentials.items():
+            if other.certificate in certificates:
+                self._index_countersignature(other.certificate, credential)
         hashes = [certified.credential for certified in dropped]
         hashes += sorted(certificate for certificate in certificates if certificate not in self._countersignatures)
         for digest in hashes:

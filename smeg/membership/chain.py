@@ -51,6 +51,8 @@ class InviteFlooded(RemoteError):
 
 
 class Chain(CertificateStore):
+    """A certificate store that verifies each certificate before it stores it."""
+
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         super().__init__(mesh, verifier)
         self._credentials_per_invite: Map[bytes, int] = Map()
@@ -172,29 +174,31 @@ class Chain(CertificateStore):
                 else:
                     self._awaiting_countersignature[certificate.document.hash] = certificate
             case Countersignature():
-                self._verify_countersignature(certificate)
+                self._verify_and_store_countersignature(certificate)
 
     def _check_node(self, certificate: NodeCertificate, issuer: AdminCertificate | InviteCertificate) -> None:
         self._check_signature(certificate, issuer.key)
         certificate.grant.check_within(issuer.grant)
 
-    def _verify_countersignature(self, countersignature: Countersignature) -> None:
+    def _verify_and_store_countersignature(self, countersignature: Countersignature) -> None:
         certificate = self._awaiting_countersignature.get(countersignature.certificate)
         if (countersigned_before := self.countersigned(countersignature.certificate)) is not None:
             certificate = self.node_certificate(countersigned_before)
-        by = self.credentials.get(countersignature.by)
-        if certificate is None or by is None:
+        signer = self.credentials.get(countersignature.by)
+        if certificate is None or signer is None:
             raise RemoteError("malformed", "the countersignature lacks a certificate or a credential")
         invite = self.issuers[certificate.issuer]
         assert isinstance(invite, InviteCertificate), "certificates from admins do not await a countersignature"
-        if by.role is not Role.PEER or by.node == certificate.key:
+        if signer.role is not Role.PEER or signer.node == certificate.key:
             raise RemoteError("no-authority", "only another node that is a peer may countersign")
-        if countersignature.at >= by.expires:
+        if countersignature.at >= signer.expires:
             raise RemoteError("no-authority", "the countersignature is by a node whose own certificate had expired")
         if countersignature.at > invite.deadline:
             raise RemoteError("token-expired", "the countersignature was made after the invitation had expired")
-        self._check_signature(countersignature, by.node)
-        certified = _certified_by_peer(certificate, countersignature, invite, by)
+        self._check_signature(countersignature, signer.node)
+        self._store_within_limit(_certified_by_peer(certificate, countersignature, invite, signer), invite)
+
+    def _store_within_limit(self, certified: CertifiedNode, invite: InviteCertificate) -> None:
         count = self._credentials_per_invite.get(invite.document.hash, 0)
         if count >= _max_credentials(invite) and not self.is_confirmed(certified.node):
             count = self._displace_one(certified, invite)

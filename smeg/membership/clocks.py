@@ -34,6 +34,11 @@ def time_payload(wall: int) -> bytes:
     return pack(PayloadKind.CLOCK, [wall.to_bytes(_TIMESTAMP_BYTES, "big")])
 
 
+def _median_nearest_zero(offsets: list[int]) -> int:
+    """The value between the two medians that is nearest to 0. It is 0 unless most offsets have the same sign."""
+    return max(median_low(offsets), min(median_high(offsets), 0))
+
+
 class _Sample(Struct, frozen=True):
     received_at: float
     ahead: int
@@ -53,7 +58,7 @@ class ClockError(Struct, frozen=True):
 
 
 class Clocks:
-    """In all methods `wall` is in seconds since 1970, and `now` in monotonic seconds."""
+    """Samples the members' clocks. In all methods `wall` is in seconds since 1970, and `now` in monotonic seconds."""
 
     def __init__(self) -> None:
         self._samples: dict[NodeKey, _Sample] = {}
@@ -79,8 +84,7 @@ class Clocks:
             raise RemoteError("malformed", "the time is out of range")
         if now < self._woke_at + QUEUE_DRAIN_SECONDS:
             return
-        if abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
-            # This host's clock was set, so earlier comparisons with it are void.
+        if self._was_clock_set(wall, now):
             self._wall_at_zero = wall - now
             self._samples.clear()
         self._samples.pop(sender, None)
@@ -91,18 +95,20 @@ class Clocks:
 
     def error(self, wall: int, now: float, other_members: int) -> ClockError:
         """Estimate the offset from the current samples. Zero and unchecked if there are none."""
-        if not self._samples or abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
+        if not self._samples or self._was_clock_set(wall, now):
             return ClockError()
         offsets = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
         low, high = median_low(offsets), median_high(offsets)
         is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(other_members, MAX_SAMPLES)
-        return ClockError(max(low, min(high, 0)), high, is_checked)
+        return ClockError(_median_nearest_zero(offsets), high, is_checked)
+
+    def _was_clock_set(self, wall: int, now: float) -> bool:
+        """Whether this host's clock has jumped, which voids all samples."""
+        return abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW
 
     def _update_problem(self) -> None:
         differences = [sample.ahead for sample in self._samples.values()]
-        # An even number of values has two medians. The value between them that is nearest to 0 counts. So a problem
-        # needs more than half of the other clocks to differ in the same direction.
-        ahead = max(median_low(differences), min(median_high(differences), 0))
+        ahead = _median_nearest_zero(differences)
         had_several_samples, self._has_several_samples = self._has_several_samples, len(differences) > 1
         if abs(ahead) <= TOLERATED_SKEW:
             self.problem = None

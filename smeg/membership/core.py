@@ -63,8 +63,11 @@ FLOOD_RESPONSE_INTERVAL = 5.0
 
 
 class Membership(Scheduled):
-    """`identity` and `curve` are this node's secret keys, `wall` returns seconds since 1970, and `documents` were on
-    disk. Only this object may change `store`. `has_others`: whether the mesh is known to have had other members."""
+    """Replicates the documents of one mesh, and is the only writer of `store`.
+
+    `identity` and `curve` are this node's secret keys, `wall` returns Unix time, and `documents` were on disk.
+    `has_others` is whether the mesh is known to have had other members.
+    """
 
     def __init__(
         self,
@@ -164,11 +167,7 @@ class Membership(Scheduled):
         if (dropped := self._gc_driver.follow_retired_tokens()) is not None:
             out += self._apply_side_effects(dropped, None, schedule.now)
         if is_round_due:
-            out += self._poll_wall_clock()
-            if not self._transfer.initial_sync.is_awaited:
-                out += self._gc_driver.poll(self._offline, schedule.now)
-            members = self._snapshots.members
-            out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._snapshots.hidden)
+            out += self._run_periodic_round(schedule.now)
         self._reused_counters.expire(self.store.replica.records, schedule)
         if certificates := self.store.chain.pop_new():
             # These come from join requests. All other documents are saved by `_apply_side_effects`.
@@ -185,15 +184,17 @@ class Membership(Scheduled):
     def problems(self) -> list[Problem]:
         return list(filter(None, (self._reused_counters.problem, self._clocks.problem, self._recovery.problem)))
 
-    def _poll_wall_clock(self) -> list[Message]:
+    def _run_periodic_round(self, now: float) -> list[Message]:
+        """Expire certificates, report a new date, advance garbage collection, and open the periodic repairs."""
+        out: list[Message] = []
         self.store.roster.expire(self._wall())
-        today = self._wall() // DAY
-        if today == self._day:
-            return []
-        self._day = today
-        return [m.DateChanged(self._mesh)]
-
-    # Documents arrive.
+        if (today := self._wall() // DAY) != self._day:
+            self._day = today
+            out.append(m.DateChanged(self._mesh))
+        if not self._transfer.initial_sync.is_awaited:
+            out += self._gc_driver.poll(self._offline, now)
+        snapshots = self._snapshots
+        return out + self._rounds.begin_round(snapshots.members, self._offline, self._wall(), now, snapshots.hidden)
 
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
         self._bursts.expedite()
@@ -251,20 +252,19 @@ class Membership(Scheduled):
         self, message: m.Received, part: PartHeader | None, items: list[bytes], now: float
     ) -> list[Message]:
         """Accept a part of a state transfer. It is not gossiped, because the neighbours already have it."""
-        state, sender = self._transfer, message.curve
+        transfer, sender = self._transfer, message.curve
         self._bursts.expedite()
-        # Announce the members received so far: later ones are held back until their removals have arrived.
-        out = (
-            self._snapshots.announce(Schedule(now))
-            if state.may_contain_former_members(part) and not state.may_lack_removals
-            else []
-        )
-        early = state.pop_early(sender, part) if part is not None else []
+        out: list[Message] = []
+        if transfer.may_contain_former_members(part) and not transfer.may_lack_removals:
+            # Announce the members received so far: later ones are held back until their removals have arrived.
+            out += self._snapshots.announce(Schedule(now))
+        early = transfer.pop_early(sender, part) if part is not None else []
         changes = self.store.accept_documents([*items, *early], self._wall(), now)
         out += self._apply_side_effects(changes, message.sender, now)
         if part is not None:
-            state.add_part(sender, part, changes.waiting, now)
-        elif state.add_unnumbered(sender, len(message.payload), bool(changes.annexes), now):
+            transfer.add_part(sender, part, changes.waiting, now)
+        elif transfer.add_unnumbered(sender, len(message.payload), bool(changes.annexes), now):
+            # Releases 0.1 to 1.2 do not number the parts. The response to this request marks the end of the transfer.
             out += self._send_to_curve(sender, m.Channel.MEMBERSHIP, [pack(PayloadKind.ROOT_DIGEST, [EMPTY])])
         return out + self._announce_first_members(now)
 
@@ -312,8 +312,6 @@ class Membership(Scheduled):
             self._has_own_documents_queued = False
         return out
 
-    # Repairs.
-
     def _limits_for(self, member: NodeKey) -> ResponseLimits:
         """Peers have their own limits, so that thousands of clients cannot starve them."""
         return self._peer_limits if self._snapshots.members.rings.is_peer(member) else self._client_limits
@@ -341,12 +339,11 @@ class Membership(Scheduled):
                 if not self._transfer.initial_sync.is_awaited:
                     self._transfer.mark_complete()
                 return []
-            awaits_batch = limits is self._client_limits and digest == self._client_rumours.lagging_digest
+            is_peer = self._snapshots.members.rings.is_peer(member)
+            awaits_batch = not is_peer and digest == self._client_rumours.lagging_digest
             if awaits_batch or not limits.try_begin_repair(member, now):
                 return []
         return self._send(member, limits.answer(member, lambda: self.store.repair.answer(kind, items), now))
-
-    # Requests of nodes that may not be known as members.
 
     def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes], now: float) -> list[Message]:
         self._admission.clock_error = self._wall() - self._gc_driver.likely_time(now)
@@ -364,9 +361,11 @@ class Membership(Scheduled):
     def _answer_introduction(
         self, message: m.Received, digest: bytes, documents: list[bytes], now: float
     ) -> list[Message]:
+        """A node presents its replica's digest, its certificates and, last, its record. Send it what it lacks."""
         sender, curve, limits = message.sender, message.curve, self._introduction_limits
         known = self.store.roster.members.get(sender) if sender is not None else None
-        if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
+        wants_full_state = digest == EMPTY
+        if known is not None and not wants_full_state and documents and documents[-1] == known.record.raw:
             # The member has opened a repair in the same round, and the repair finds the differences.
             return []
         changes = self.store.accept_documents(documents, self._wall(), now)
@@ -379,7 +378,7 @@ class Membership(Scheduled):
         if changes.has_collected_record:
             answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(self.store)], now)
         member, replica = introduced_member(self.store, records, curve), self.store.replica
-        if member is not None and digest == EMPTY:
+        if member is not None and wants_full_state:
             state = limits.answer(curve, lambda: self._transfer.payloads_for(member), now)
             # Building the list of taken host numbers reads all annexes, so the limit for repairs applies to it, too.
             if not state and limits.try_begin_repair(curve, now):

@@ -56,11 +56,11 @@ ANNEXES_BURST = 1024.0
 ANNEX_BYTES_RATE = 32 * 1024.0
 """Bytes per second from one author. A connection allows eight times as much, because gossip multiplies them."""
 ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
-MAX_AUTHORS = 1024
-"""Authors whose rates are tracked."""
+MAX_AUTHORS = 1024  # Authors whose rates are tracked.
 RETRYABLE = frozenset({"missing-documents", "no-credential", "unknown-node"})
 """The error codes of documents that may be accepted once other documents have arrived."""
 S = TypeVar("S", bound=Record | Remove | Annex)
+"""A *statement*: any document other than a certificate."""
 
 
 class _Batch(Struct):
@@ -75,8 +75,14 @@ class _Batch(Struct):
     annexes: list[Annex] = field(default_factory=list)
     changes: StoreChanges = field(default_factory=StoreChanges)
 
+    @property
+    def is_remote(self) -> bool:
+        return self.received_at is not None
+
 
 class DocumentStore:
+    """The verified documents of one mesh, and the members that follow from them. `wall` is always Unix time."""
+
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.mesh = mesh
         self.verifier = verifier
@@ -113,7 +119,7 @@ class DocumentStore:
         return [*self.chain.documents(), *(document.raw for document in others)]
 
     def accept_documents(self, documents: Iterable[bytes], wall: int, received_at: float | None = None) -> StoreChanges:
-        """Accept the documents that pass all checks, and update the members. `wall` is in seconds since 1970.
+        """Accept the documents that pass all checks, and update the members.
 
         Documents from other nodes have `received_at`, in monotonic seconds, and the rate of each author is limited.
         Anti-entropy later fetches the documents that were over the limit.
@@ -128,11 +134,16 @@ class DocumentStore:
             self._try_statement(self._accept_remove, remove, batch)
         for annex in sorted(batch.annexes, key=lambda annex: annex.counter, reverse=True):
             self._try_statement(self._accept_annex, annex, batch)
+        return self._finish_batch(batch, wall)
+
+    def _finish_batch(self, batch: _Batch, wall: int) -> StoreChanges:
+        """Update the members and the garbage collector after a merge, and collect what was stored and dropped."""
         changes = batch.changes
         self._drop_displaced_nodes(changes)
         if changes.changed:
             self.roster.update(changes.changed, wall)
         if any(isinstance(remove, Confirmation | AdminChange) for remove in batch.removes):
+            # A node that an admin no longer confirms counts towards the limit of its invitation again.
             self.chain.drop_excess()
             if dropped := self._drop_displaced_nodes(changes):
                 self.roster.update(dropped, wall)
@@ -206,13 +217,11 @@ class DocumentStore:
             else:
                 self.refused[error.problem.code] += 1
 
-    # Certificates.
-
     def _accept_certificates(self, batch: _Batch) -> None:
         # A countersignature stores its node certificate, too, so node certificates come later. The invitations of
         # other nodes are only stored with the nodes that have used them.
         passes: list[tuple[type[Certificate], ...]] = [(AdminCertificate, Countersignature), (NodeCertificate,)]
-        if batch.received_at is None:
+        if not batch.is_remote:
             passes.append((InviteCertificate,))
         for kinds in passes:
             for digest, certificate in batch.certificates.items():
@@ -250,34 +259,31 @@ class DocumentStore:
                 dropped.append(certified.node)
         return dropped
 
-    # Records and annexes.
-
     def _accept_record(self, record: Record, batch: _Batch) -> None:
         previous = self.replica.records.get(record.node)
         if previous is not None and (previous.hash == record.hash or record.counter < previous.counter):
             return
-        # The first record of a node is not limited.
-        limited_at = batch.received_at if previous is not None else None
-        if limited_at is not None and not self._record_rates.has(record.node, limited_at):
+        now, is_update = batch.received_at, previous is not None
+        if now is not None and is_update and not self._record_rates.has(record.node, now):
             raise RemoteError("author-rate", "this author writes too many records")
         if not self.verifier.signed(record, record.node):
             raise RemoteError("bad-signature", "the record is not signed by its node")
         certified = self.chain.verify_credential(record.credential, batch.certificates)
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        if batch.received_at is not None and self.gc.is_collectable(record):
+        if batch.is_remote and self.gc.is_collectable(record):
             batch.changes.has_collected_record = True
             raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)
-        if limited_at is not None:
+        if now is not None and is_update:
             # The author is charged only now. Otherwise others could drain its token bucket with forged records.
-            self._record_rates.take(record.node, limited_at)
+            self._record_rates.take(record.node, now)
         if outcome.is_conflict:
             message = f"{record.name} published two records with counter {record.counter}"
             self._report_reused_counter(record, message, batch.changes)
         if not outcome.is_stored:
             return
-        self._record_change(previous, record, batch.changes)
+        self._note_replacement(previous, record, batch.changes)
         if previous is None or previous.credential != record.credential:
             batch.changes.newly_certified.add(record.node)
         if previous is not None and previous.credential != record.credential:
@@ -325,11 +331,8 @@ class DocumentStore:
     def _report_reused_counter(self, statement: Record | Annex, message: str, changes: StoreChanges) -> None:
         if self._reported_counters.get(statement.node, 0) < statement.counter:
             self._reported_counters = self._reported_counters.set(statement.node, statement.counter)
-            changes.alarms.append(
-                ReusedCounter(statement.node, statement.counter, SEQUENCE_NUMBER_REUSED.problem(message))
-            )
-
-    # Removes: leaves, evictions, and the other documents of admins.
+            problem = SEQUENCE_NUMBER_REUSED.problem(message)
+            changes.alarms.append(ReusedCounter(statement.node, statement.counter, problem))
 
     def _accept_remove(self, remove: Leave | AdminDocument, batch: _Batch) -> None:
         previous = self.replica.remove_under_same_key(remove)
@@ -346,7 +349,7 @@ class DocumentStore:
                 return
         if not self.replica.add_remove(remove).is_stored:
             return
-        self._record_change(previous, remove, batch.changes)
+        self._note_replacement(previous, remove, batch.changes)
         if isinstance(remove, AdminChange):
             # Documents of a removed admin may be void now. The documents that they had replaced then apply again.
             for key in self.replica.reselect(self._is_in_force):
@@ -366,9 +369,9 @@ class DocumentStore:
             self._check_admin_change(remove, admin)
         elif remove.node != remove.expected_key(admin.key):
             raise RemoteError("malformed", "the removal is stored under the wrong key")
-        elif batch.received_at is not None and not self._is_in_force(remove):
+        elif batch.is_remote and not self._is_in_force(remove):
             raise RemoteError("admin-removed", "the document is by a node that is no longer an admin")
-        elif batch.received_at is not None and self._is_collected_token(remove.token):
+        elif batch.is_remote and self._is_collected_token(remove.token):
             raise RemoteError("ended", "the document is about a token that is retired")
         return admin.key
 
@@ -382,7 +385,7 @@ class DocumentStore:
             raise RemoteError("malformed", "the admin change is about nobody, or stored under the wrong key")
         self.chain.verify_admin(about.document.hash, {about.document.hash: about})
 
-    def _record_change(self, old: Record | Remove | None, new: Record | Remove, changes: StoreChanges) -> None:
+    def _note_replacement(self, old: Record | Remove | None, new: Record | Remove, changes: StoreChanges) -> None:
         accepted = changes.changed.setdefault(new.node, [])
         accepted.append(new)
         if old is not None and self.replica.fallbacks.get(new.node) is not old:

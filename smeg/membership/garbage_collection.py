@@ -9,7 +9,7 @@ tallies dated in the future, so no peer can get a member dropped that keeps rene
 Admin documents, the records of evicted nodes, and the certificates that other records need are never dropped. A node
 that returns with a new record is validated against these as if it had never been dropped.
 
-Tallies limit new admissions, but never affect existing members: a false count must not put members into quarantine.
+Tallies limit new admissions, but never affect existing members: a false count must not cost anybody its membership.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ NO_TALLY = Tally(0, Map())
 
 
 class GarbageCollector:
-    """All times are in seconds since 1970."""
+    """Tracks the tallies and the horizon, and finds what can be dropped. All times are in seconds since 1970."""
 
     def __init__(self, replica: Replica, chain: Chain, roster: Roster) -> None:
         self._replica = replica
@@ -69,8 +69,6 @@ class GarbageCollector:
             if tally != self.published.get(node):
                 self.published = self.published.delete(node) if tally is None else self.published.set(node, tally)
 
-    # The horizon.
-
     def choose_horizon(self, time: int) -> bool:
         """Choose the latest tally that is not later than `time`. Returns whether the horizon has changed."""
         self.trusted = {
@@ -92,7 +90,7 @@ class GarbageCollector:
             self._own_tally = self.count(time)
 
     def _may_sign(self, node: NodeKey, time: int) -> bool:
-        """Whether a node's tally is trusted: it is or was a peer, and is not evicted, orphaned or quarantined."""
+        """Whether a node's tally is trusted: it is or was a peer, was not evicted, and its admission is valid."""
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
             return False
@@ -102,12 +100,12 @@ class GarbageCollector:
     def signers(self, tally: Tally) -> list[NodeKey]:
         return sorted(node for node, other in self.trusted.items() if other == tally)
 
-    # Documents that are dropped.
-
     def is_collectable(self, record: Record, horizon: Tally | None = None) -> bool:
         """Whether a record can be dropped: its lease ended before the horizon, and its token use is counted."""
         horizon = horizon or self.horizon
-        certified = self._chain.certified(record.credential) if 0 < record.lease_end < horizon.before else None
+        if not record.lease_end or record.lease_end >= horizon.before:
+            return False
+        certified = self._chain.certified(record.credential)
         return certified is not None and self._is_counted(certified, horizon)
 
     def _is_counted(self, certified: CertifiedNode, horizon: Tally) -> bool:
@@ -140,8 +138,6 @@ class GarbageCollector:
                 parent = parent.parent
         return [credentials[key] for key in sorted(unneeded)]
 
-    # Uses.
-
     @property
     def tallies(self) -> tuple[Tally, ...]:
         """Together with the stored certificates, these give the uses of all invitations."""
@@ -151,13 +147,14 @@ class GarbageCollector:
     def count(self, before: int) -> Tally:
         """Build a tally of all uses before a time that this node knows. Scans all certificates."""
         credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
-        days = {count_key(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
+        # The last day on which each token is valid: from its invitation if that is stored, else from earlier tallies.
         carried: dict[bytes, int] = {}
         for tally in self.tallies:
             carried |= {key: min(count.last_day, carried.get(key, LAST_DAY)) for key, count in tally.counts.items()}
-        days = carried | days
+        stored = {count_key(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
+        last_days = carried | stored
         uses = uses_by_count_key(credentials, self.tallies, before)
-        counts = {key: Count(number, days.get(key, LAST_DAY)) for key, number in uses.items()}
+        counts = {key: Count(number, last_days.get(key, LAST_DAY)) for key, number in uses.items()}
 
         def priority(key: bytes) -> tuple[bool, int, bytes]:
             """Highest for a count whose certificates may be gone, and whose invitation is still valid."""

@@ -38,6 +38,7 @@ CLOCK_WAIT_ALONE_SECONDS = 120.0
 """How long a renewal waits for clock samples if no other member is up."""
 CLOCK_WAIT_SECONDS = 600.0
 """How long a renewal waits for clock samples if other members are up."""
+_WITHDRAW_TALLY = b""
 
 
 class GcDriver:
@@ -52,6 +53,7 @@ class GcDriver:
         self._random = random
         self._renewal_due_at: float | None = None
         self._check_at: float | None = None
+        # Each of these three steps is skipped while its inputs are the same as in its last run.
         self._last_tally_inputs: tuple[int, Mapping[NodeKey, Tally]] | None = None
         self._last_horizon_inputs: tuple[Mapping[NodeKey, Tally], bool] | None = None
         self._last_retirement_inputs: tuple[Mapping[NodeKey, AdminDocument], bool] | None = None
@@ -70,7 +72,7 @@ class GcDriver:
         return self._must_rejoin or (record is not None and self._gc.is_collectable(record))
 
     def follow_horizon(self, now: float, force: bool) -> StoreChanges | None:
-        """Update the horizon if tallies have changed or `force` is set. Collects garbage if it moves, else None."""
+        """Update the horizon if tallies have changed or `force` is set. Returns what was dropped if it has moved."""
         store, gc = self._store, self._gc
         inputs = gc.published, store.roster.members.has_member_without_gc
         if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not force):
@@ -99,14 +101,13 @@ class GcDriver:
             return []
         lease_end = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.lease_end
         tally = self._poll_tally(own, offline, now)
-        is_same = lease_end == own.record.lease_end and tally is None
-        return [] if is_same else [m.RecordUpkeep(self._store.mesh, lease_end, tally)]
-
-    # The lease.
+        is_unchanged = lease_end == own.record.lease_end and tally is None
+        return [] if is_unchanged else [m.RecordUpkeep(self._store.mesh, lease_end, tally)]
 
     def _renew_lease(self, own: Member, offline: frozenset[NodeKey], now: float) -> int:
         """The lease end that the record should have. Sets `_must_rejoin` if renewing is pointless."""
-        lease_end, renewed_end = own.record.lease_end, min(self.likely_time(now) + EPHEMERAL_LEASE_SECONDS, MAX_TIME)
+        lease_end = own.record.lease_end
+        renewed_end = min(self.likely_time(now) + EPHEMERAL_LEASE_SECONDS, MAX_TIME)
         if renewed_end < lease_end + STEP_SECONDS:
             self._renewal_due_at = None
             return lease_end
@@ -134,10 +135,8 @@ class GcDriver:
             return False
         return own.record.lease_end + RETENTION_SECONDS < self._wall() < invite.deadline
 
-    # Tallies.
-
     def _poll_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
-        """Check for a tally if due. Returns the record's new tally: empty to remove it, None for no change."""
+        """Check for a tally if due. Returns the record's new tally, `_WITHDRAW_TALLY`, or None for no change."""
         members, error = self._store.roster.members, self._clock_error(now)
         is_member_peer = own.role is Role.PEER and self._own in members
         if not is_member_peer or members.has_member_without_gc or not error.is_checked:
@@ -150,16 +149,15 @@ class GcDriver:
         if self._check_at is None or now < self._check_at:
             return None
         live = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
-        before = min(
-            [latest, *(_round_down_to_step(member.record.lease_end) for member in live if member.record.lease_end)]
-        )
+        lease_ends = (member.record.lease_end for member in live if member.record.lease_end)
+        before = min([latest, *map(_round_down_to_step, lease_ends)])
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
         self._check_at = None
         self._last_tally_inputs = inputs if before == latest else None
         return self._tally_to_publish(before, own)
 
     def _tally_to_publish(self, before: int, own: Member) -> bytes | None:
-        """The packed tally for `before` if it lacks signers. Else empty to withdraw this node's tally, or None."""
+        """Like `_poll_tally`: sign the tally for `before` if it lacks signers, and withdraw an outdated one."""
         gc = self._gc
         tally = gc.count(max(before, gc.horizon.before))
         # If the horizon is lost, this node's own count may be all that is left of the dropped uses.
@@ -171,7 +169,7 @@ class GcDriver:
             return None
         if tally.before and len(signers) < SIGNERS:
             return tally.pack()
-        return b"" if own.record.tally else None
+        return _WITHDRAW_TALLY if own.record.tally else None
 
 
 def _round_down_to_step(time: int) -> int:

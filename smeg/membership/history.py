@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from hashlib import blake2b
+from operator import attrgetter
 
 from msgspec import Struct
 
@@ -38,7 +39,7 @@ from smeg.model.settings.setting_kinds import kind_of_setting
 
 
 class HistoryEvent(StrEnum):
-    """The events of settings are in `smeg/model/settings/setting_kinds.py`."""
+    """The types of entries about nodes, admins and tokens. Those about settings are in `setting_kinds.py`."""
 
     ADMITTED = "admitted"
     CHANGED = "changed"
@@ -76,9 +77,7 @@ class HistoryEntry(Struct, frozen=True):
 def entries(store: DocumentStore) -> list[HistoryEntry]:
     """All entries, the oldest first."""
     unsorted = [*_node_entries(store), *_admin_entries(store), *_setting_entries(store)]
-    return sorted(
-        unsorted, key=lambda entry: (entry.at, entry.what, entry.about, entry.version, entry.by, entry.detail)
-    )
+    return sorted(unsorted, key=attrgetter("at", "what", "about", "version", "by", "detail"))
 
 
 def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
@@ -88,7 +87,7 @@ def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         if certified is None:
             continue
         admin = store.chain.issuers[certified.admin]
-        credential = store.verifier.read(certified.raw_certificates[-1])
+        credential = store.verifier.read(certified.raw_credential)
         at = credential.at if isinstance(credential, Countersignature) else certified.serial
         ephemeral = certified.grant.ephemeral
         yield HistoryEntry(at, HistoryEvent.ADMITTED, node, certified.countersigner or admin.key, ephemeral=ephemeral)
@@ -117,7 +116,7 @@ def _admin_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
 
 
 def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry | None:
-    """The entry for an admin document, if it has one. Of a change with several parts, it lists only the first."""
+    """The entry for an admin document, if it has one. An admin change in several parts has one entry."""
     by = store.chain.issuer(document.by)
     signer = by.key if by is not None else b""
     match document:
@@ -202,7 +201,7 @@ def history_response(store: DocumentStore, with_documents: bool) -> History:
 
 def history_as_json(store: DocumentStore) -> History:
     """The history as JSON values. `missing` counts the entries that admins have listed and that `store` lacks.
-    `listed_events` is the time of the newest list, or 0."""
+    `listed` is the time of the newest list, or 0."""
     history = entries(store)
     lists = _signed_lists(store)
     missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}

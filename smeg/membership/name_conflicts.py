@@ -3,8 +3,8 @@
 Clocks are not used, since they may be wrong. Instead, each node lists in its signed record the members that had its
 name before it (`earlier_holders`), and all nodes read the same records.
 
-A node that has left, or was removed or hidden for being dead, has no name, so a newcomer gets the name at once. A dead
-node may return, so the newcomer lists it, too, and the name never resolves to two machines.
+A node that has left, or is no longer listed because it was dead, has no name, so a newcomer gets the name at once. A
+dead node may return, so the newcomer lists it, too, and the name never resolves to two machines.
 """
 
 from __future__ import annotations
@@ -70,16 +70,17 @@ class NameConflictCheck:
         if self._name != name:
             self._name, self._nodes_before_name = name, None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
-        if not self._check_times or (is_catching_up and len(self._check_times) == 1):
+        is_last_check = len(self._check_times) == 1
+        if not self._check_times or (is_last_check and is_catching_up):
             return None
-        is_due = schedule.is_due(self._check_times[0])
+        if is_due := schedule.is_due(self._check_times[0]):
+            self._check_times.pop(0)
         knows_all_members = not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members
-        if self._nodes_before_name is None and knows_all_members:
+        has_just_caught_up = knows_all_members and self._nodes_before_name is None
+        if has_just_caught_up:
             self._nodes_before_name = frozenset((*members.table, *absent()))
-        elif not is_due:
+        if not is_due and not has_just_caught_up:
             return None
-        if is_due:
-            del self._check_times[0]
         return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_EARLIER_HOLDERS]
 
     def _first_holders(self, name: str, nodes: Mapping[NodeKey, Member]) -> list[NodeKey]:

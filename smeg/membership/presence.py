@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
+from heapq import nlargest
 from math import inf
 
 from msgspec import Struct
@@ -142,7 +143,7 @@ class PresenceEvidence:
             for node in _reported_nodes(nodes, index, report):
                 if node in expired or node in admins:
                     self._add_report(reporter, report, node)
-        self._agreed_day = sorted(report_days)[-2] if len(report_days) > 1 else 0
+        self._agreed_day = min(nlargest(2, report_days)) if len(report_days) >= 2 else 0
         """The latest day that the reports of two nodes have reached. It does not depend on this host's clock."""
 
     def _report_of(self, node: NodeKey) -> PresenceReport | None:
@@ -172,7 +173,7 @@ class PresenceEvidence:
         """Some of the members that have reported a node missing for a year."""
         reporters = []
         for absence in self._absences.get(node, ()):
-            # A member that came up a year after the absence began may not know that the node was out by then.
+            # A member that came up a year after the absence began may not know that the membership had ended by then.
             since = max(absence.since, self._last_day_up(node, expires, reporters_up_before=absence.since + YEAR))
             # The newest report of a member may be a month old.
             if wall // DAY - since >= YEAR and absence.until - since >= YEAR - MONTH:
@@ -202,10 +203,11 @@ def _reported_nodes(nodes: list[NodeKey], index: int, report: PresenceReport) ->
         return
     own = nodes[index][:KEY_PREFIX_BYTES]
     last = next(reversed(report.seen))
+    wraps_around = last <= own
     for step in range(1, min(len(nodes) - 1, MAX_REPORTED) + 1):
         node = nodes[(index + step) % len(nodes)]
         prefix = node[:KEY_PREFIX_BYTES]
-        is_in_range = own < prefix <= last if own < last else prefix > own or prefix <= last
+        is_in_range = (prefix > own or prefix <= last) if wraps_around else (own < prefix <= last)
         if not is_in_range:
             return
         yield node

@@ -88,7 +88,7 @@ class RangeDigest:
         tree = self
         for digit in digits:
             if not tree._subtrees:
-                return RangeDigest(tuple(entry for entry in tree._entries if entry[0].hex().startswith(digits)))
+                return RangeDigest(tuple((key, hash_) for key, hash_ in tree._entries if key.hex().startswith(digits)))
             tree = tree._subtrees[int(digit, 16)]
         return tree
 

@@ -44,7 +44,7 @@ _TOPICS_OF_SETTINGS = {
 
 
 class Recovery:
-    """`name` is the mesh's name, and `manifest` is from disk. `store` must be loaded before any method is called."""
+    """Compares the manifest from disk with `store`, which must be loaded first. `name` is the mesh's name."""
 
     def __init__(self, store: DocumentStore, name: str, manifest: Manifest | None = None) -> None:
         self._store = store
@@ -83,7 +83,7 @@ class Recovery:
         return [m.SaveManifest(self._store.mesh, self._manifest)] if before != self._manifest else []
 
     def request_save(self) -> None:
-        """Make the next `update` save. It saves nothing before the first call: the mesh may have no folder yet."""
+        """Make the next `update` save the manifest. Until the first request, the mesh may have no folder to save in."""
         self._may_save, self._saved = True, None
 
     def _recompute(self) -> None:
@@ -95,21 +95,20 @@ class Recovery:
         rules = merged_state_of(enforced_rules.SETTING, documents.values())
         # Rules on trial (commit-confirmed) cannot replace lost rules: nothing would be left after the rollback.
         permanent_rules = rules.without_trials().setting
-        are_rules_current = permanent_rules is not None and permanent_rules.version >= manifest.rules_version
-        needed = (each for each in self._missing if each.topic is not Topic.RULES or not are_rules_current)
-        self._missing = tuple(filter(self._is_missing, needed))
-        topics = {each.topic for each in self._missing}
+        if permanent_rules is not None and permanent_rules.version >= manifest.rules_version:
+            self._missing = tuple(each for each in self._missing if each.topic is not Topic.RULES)
+        self._missing = tuple(filter(self._is_missing, self._missing))
+        lost_topics = {each.topic for each in self._missing}
         present = tuple(_entries(documents))
-        is_unknown = manifest.was_damaged and manifest.entries is None
-        has_rules = any(each is not None and each.value for each in (rules.setting, permanent_rules))
-        has_rules |= manifest.has_rules and Topic.RULES in topics
+        are_losses_unknown = manifest.was_damaged and manifest.entries is None
+        are_rules_present = any(each is not None and each.value for each in (rules.setting, permanent_rules))
         self._manifest = replace(
             manifest,
-            entries=None if is_unknown else (*self._missing, *present),
+            entries=None if are_losses_unknown else (*self._missing, *present),
             rules_version=max(manifest.rules_version, rules.highest_number),
-            has_rules=has_rules,
+            has_rules=are_rules_present or (manifest.has_rules and Topic.RULES in lost_topics),
         )
-        self._loss = self._current_loss(topics, present)
+        self._loss = self._current_loss(lost_topics, present)
         self._store.repair.is_intact = self._loss is None
 
     def _current_loss(self, lost: set[Topic], present: tuple[ManifestEntry, ...]) -> Loss | None:

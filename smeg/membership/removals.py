@@ -35,7 +35,7 @@ class Removals:
         self._confirmed: frozenset[bytes] = frozenset()
         """The first 8 bytes of the keys of all nodes that an admin has confirmed as members."""
         self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
-        """By the first 8 bytes of the hash of a record: a document that lists it."""
+        """By the first 8 bytes of the hash of a record: the document that removes its node as dead."""
         self._revocations: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
         self.retired = RetiredTokens()
@@ -65,35 +65,37 @@ class Removals:
         """Update the indexes for the admin documents under these keys. Returns the affected nodes."""
         old = [self._applied[key] for key in keys if key in self._applied]
         new = [self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents]
-        invites = set[bytes]()
+        changed = (*old, *new)
         for document in old:
-            self._applied = self._applied.delete(document.node)
-            if isinstance(document, Revocation) and document.closed:
-                invites.add(document.invite)
-                others = self._revocations[document.invite].delete(document.node)
-                self._revocations = (
-                    self._revocations.set(document.invite, others)
-                    if others
-                    else self._revocations.delete(document.invite)
-                )
+            self._unindex(document)
         for document in new:
-            self._applied = self._applied.set(document.node, document)
-            if isinstance(document, Revocation) and document.closed:
-                invites.add(document.invite)
-                others = self._revocations.get(document.invite, Map())
-                self._revocations = self._revocations.set(document.invite, others.set(document.node, document))
+            self._index(document)
         self._orphan_cache = Map()
-        affected = {document.subject for document in (*old, *new)}
-        if invites:
+        affected = {document.subject for document in changed}
+        if invites := {each.invite for each in changed if isinstance(each, Revocation) and each.closed}:
             affected |= {each.node for each in self._chain.credentials.values() if each.joined_with in invites}
-        if any(isinstance(document, ExpiredTokens) for document in (*old, *new)):
+        if any(isinstance(document, ExpiredTokens) for document in changed):
             affected |= self._update_retired()
-        if any(isinstance(document, Confirmation) for document in (*old, *new)):
+        if any(isinstance(document, Confirmation) for document in changed):
             affected |= self._update_confirmed()
-        if any(isinstance(document, ForgottenRecords) for document in (*old, *new)):
+        if any(isinstance(document, ForgottenRecords) for document in changed):
             affected |= self._update_forgotten(old, new)
         # Descendants are found by their certificates, because a node between two of them may have no record.
         return affected | self._chain.descendants(affected)
+
+    def _index(self, document: AdminDocument) -> None:
+        self._applied = self._applied.set(document.node, document)
+        if isinstance(document, Revocation) and document.closed:
+            others = self._revocations.get(document.invite, Map())
+            self._revocations = self._revocations.set(document.invite, others.set(document.node, document))
+
+    def _unindex(self, document: AdminDocument) -> None:
+        self._applied = self._applied.delete(document.node)
+        if isinstance(document, Revocation) and document.closed:
+            if others := self._revocations[document.invite].delete(document.node):
+                self._revocations = self._revocations.set(document.invite, others)
+            else:
+                self._revocations = self._revocations.delete(document.invite)
 
     def _update_retired(self) -> set[NodeKey]:
         """Returns the nodes whose tokens are retired now and were not before, or the other way round."""
@@ -102,7 +104,7 @@ class Removals:
         return {node for node, token in tokens if (token in before) != (token in self.retired)}
 
     def _token(self, certified: CertifiedNode) -> TokenSummary | None:
-        invite = self._chain.issuer(certified.invite or b"")
+        invite = self._chain.issuer(certified.invite) if certified.invite is not None else None
         return TokenSummary.of(invite) if isinstance(invite, InviteCertificate) else None
 
     def _retired_by(self, certified: CertifiedNode) -> ExpiredTokens | None:
@@ -124,9 +126,11 @@ class Removals:
     def _update_forgotten(self, old: list[AdminDocument], new: list[AdminDocument]) -> set[NodeKey]:
         """Returns the nodes whose records these documents list."""
         listed = {entry for each in (*old, *new) if isinstance(each, ForgottenRecords) for entry in each.records}
-        if any(isinstance(each, ForgottenRecords) for each in old):
-            self._forgotten_records, new = Map(), list(self._applied.values())
-        added = {entry: each for each in new if isinstance(each, ForgottenRecords) for entry in each.records}
+        needs_rebuild = any(isinstance(each, ForgottenRecords) for each in old)
+        if needs_rebuild:
+            self._forgotten_records = Map()
+        unindexed = self._applied.values() if needs_rebuild else new
+        added = {entry: each for each in unindexed if isinstance(each, ForgottenRecords) for entry in each.records}
         self._forgotten_records = self._forgotten_records.update(added)
         return {node for node, record in self._replica.records.items() if record.hash[:PREFIX_BYTES] in listed}
 

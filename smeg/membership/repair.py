@@ -8,8 +8,8 @@
 4. A node may have many annexes, of which only one differs. So for a node with annexes, the receiver instead lists the
    annexes that it has (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in reverse.
 
-A node that has lost documents (`recovery.py`) never sends the digest or the description of the root range: it opens
-with `EMPTY`, and describes the sixteen subranges. Either message thus proves that its sender is intact.
+A *range* holds the node keys with one hexadecimal prefix. A node that has lost documents (`recovery.py`) never sends
+the digest or the description of the root range, so either message proves that its sender is intact.
 
 `Repair` keeps no session state, so an interrupted repair costs nothing. `repair_rounds.py` decides when to open one.
 """
@@ -17,6 +17,7 @@ with `EMPTY`, and describes the sixteen subranges. Either message thus proves th
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from functools import partial
 
 from smeg.documents.annexes import MAX_ANNEXES
 from smeg.documents.keys import KEY_BYTES, NodeKey
@@ -39,6 +40,8 @@ _ENTRY_BYTES = _PREFIX_BYTES + DIGEST_BYTES
 """Bytes of a node in a listing."""
 _ANNEX_ID_BYTES = 8
 """Bytes of an annex's hash that identify it. If a node makes two annexes with the same id, it harms only itself."""
+_ROOT_RANGE = ""
+_KIND_BYTES = 1
 _ITEM_OVERHEAD = 2
 """Bytes that a payload needs for each item, beside the item itself."""
 
@@ -57,15 +60,15 @@ class Repair:
 
     def is_matched_by(self, kind: PayloadKind, items: list[bytes]) -> bool:
         """Whether a message of a repair shows that its sender is intact, and has exactly the documents of this node."""
-        matching_payloads = pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of()]), *self._describe_ranges([""])
-        return pack(kind, items) in matching_payloads
+        own_root_digest = pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of()])
+        return pack(kind, items) in (own_root_digest, *self._describe_ranges([_ROOT_RANGE]))
 
     def answer(self, kind: PayloadKind, items: list[bytes]) -> list[bytes]:
         """The response to a repair message. Raises `RemoteError`."""
         match kind:
             case PayloadKind.ROOT_DIGEST:
                 (digest,) = expect(items, DIGEST_BYTES)
-                ranges = [""] if self.is_intact else [f"{part:x}" for part in range(FAN_OUT)]
+                ranges = [_ROOT_RANGE] if self.is_intact else [f"{part:x}" for part in range(FAN_OUT)]
                 return [] if digest == self._replica.digest.of() else self._describe_ranges(ranges)
             case PayloadKind.RANGE_DIGESTS:
                 return self._compare_subranges(_read_ranges(items))
@@ -118,10 +121,11 @@ class Repair:
             *self._annex_bundles((*leading, *remaining)),
             *self._admin_bundles(rest, sent),
         ]
-        others = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
-        limits = MAX_ITEMS - 1, MAX_PAYLOAD - reserved
-        member_payloads = _pack_bundles(PayloadKind.FULL_STATE, of_members, *limits)
-        return member_payloads, _pack_bundles(PayloadKind.FULL_STATE, others, *limits)
+        of_former_members = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
+        to_payloads = partial(
+            _pack_bundles, PayloadKind.FULL_STATE, max_items=MAX_ITEMS - 1, max_bytes=MAX_PAYLOAD - reserved
+        )
+        return to_payloads(of_members), to_payloads(of_former_members)
 
     def credentials_of(self, invite: bytes) -> list[bytes]:
         """The certificates of all nodes admitted with an invitation, including those that no node record refers to."""
@@ -214,6 +218,7 @@ class Repair:
         return [*self._describe_ranges(differing), *self.documents(they_lack)]
 
     def _compare_listings(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
+        """Compare the other side's listings with ours: send the nodes that it lacks, and request those that we lack."""
         large: list[str] = []
         they_lack: list[NodeKey] = []
         differing: list[NodeKey] = []
@@ -265,13 +270,12 @@ def _pack_bundles(
     not use the first half, and would have to request all its ancestors."""
     payloads: list[bytes] = []
     items: list[bytes] = []
-    size = 1
+    size = _KIND_BYTES
     for bundle in bundles:
         bundle_size = sum(len(item) + _ITEM_OVERHEAD for item in bundle)
         if items and (size + bundle_size > max_bytes or len(items) + len(bundle) > max_items):
             payloads.append(pack(kind, items))
-            items = []
-            size = 1
+            items, size = [], _KIND_BYTES
         items += bundle
         size += bundle_size
     return [*payloads, pack(kind, items)] if items else payloads

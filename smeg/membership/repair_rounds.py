@@ -62,11 +62,13 @@ class RepairRounds:
         if not self._store.repair.is_intact:
             interval = min(interval, RECOVERY_INTERVAL)
             self.changed_at = self._started_at = now
-        interval *= METERED_FACTOR if self._own in members.metered else 1
+        if self._own in members.metered:
+            interval *= METERED_FACTOR
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
         partner = self._choose_partner(members, offline, hidden, now)
-        if partner is None:
-            return []
+        return [] if partner is None else self._opening_messages(partner, members, partner in offline, wall)
+
+    def _opening_messages(self, partner: NodeKey, members: Members, is_offline: bool, wall: int) -> list[Message]:
         store = self._store
         partner_member = store.roster.members.get(partner)
         payloads = [store.repair.opening()]
@@ -76,7 +78,7 @@ class RepairRounds:
         own = store.roster.members.get(self._own)
         is_routine = self._random.random() < INTRODUCTION_FRACTION and not self._exchanges_heartbeats(members, partner)
         is_lease_over = own is not None and 0 < own.record.lease_end < wall
-        if own is not None and (is_routine or partner in offline or is_lease_over):
+        if own is not None and (is_routine or is_offline or is_lease_over):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a non-member and ignores the messages above.
             certificates = store.chain.ancestry([own.record.credential])
@@ -94,9 +96,8 @@ class RepairRounds:
     ) -> NodeKey | None:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
         candidates = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
-        offline_to_try = (
-            offline if hidden and (not candidates or self._random.random() < HIDDEN_FRACTION) else offline - hidden
-        )
+        tries_hidden = bool(hidden) and (not candidates or self._random.random() < HIDDEN_FRACTION)
+        offline_to_try = offline if tries_hidden else offline - hidden
         offline_peers = [key for key in sorted(offline_to_try) if self._is_peer(key)]
         online = max(1, len(members) - len(offline))
         offline_probability = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / online)

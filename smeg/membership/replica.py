@@ -6,16 +6,17 @@
 | `leaves` and `admin_documents`, the remove set | the newest leave, and the newest eviction |
 | `annexes` | the newest annex with each label |
 
-Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction. The other
-documents of admins are stored like evictions, each under a key that no node has (`smeg/documents/removes.py`). A
-`Remove` is a leave or an admin document, and a *statement* is a record or a `Remove`.
+Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction. All other
+admin documents, such as settings, share the format and the map of evictions (`smeg/documents/removes.py`). Their `node`
+is a *derived key*: a hash that is no node's key. A `Remove` is a leave or any admin document, and a *statement* is a
+record or a `Remove`.
 
 Merging takes the newest document for each key, by the total `order` of its type. So merging is commutative, associative
 and idempotent: replicas that have received the same documents are equal, in whatever order they received them.
 
-Annexes converge too, although only a node's `MAX_ANNEXES` newest are stored, and none with a counter below its record's
-`floor`: a floor that voids a stored annex also voids all older ones that were dropped for lack of room. If a node
-lowers its floor, or rejoins after its annexes were dropped, replicas can differ until anti-entropy reconciles them.
+Annexes (labelled data that a node signs) are bounded in two ways. Only a node's `MAX_ANNEXES` newest are stored, and
+its record has a low-water mark (`floor`) that voids all annexes with lower counters. Both rules drop the oldest first,
+so replicas still converge. If a node lowers its mark or rejoins, replicas can differ until the next anti-entropy round.
 
 All maps are immutable, so copies of a replica share their memory.
 """
@@ -70,8 +71,8 @@ class Replica:
         """A subset of `admin_documents`."""
         self.annexes = AnnexTable()
         self.fallbacks: Map[NodeKey, AdminDocument] = Map()
-        """Documents that another admin has replaced, or whose admin was removed. They may become valid again after the
-        next admin change. They are not in the digest."""
+        """Documents that another admin has replaced, or whose admin was removed. They may become valid again when an
+        admin is next appointed or removed (`AdminChange`). They are not in the digest."""
         self._derived_keys: Map[NodeKey, frozenset[NodeKey]] = Map()
         """By evicted node: the derived keys under which `admin_documents` holds permanent copies of its evictions."""
         self._digest = RangeDigest()
@@ -89,8 +90,6 @@ class Replica:
         self.fallbacks = other.fallbacks
         self._derived_keys = other._derived_keys
         self._digest = other.digest
-
-    # Records.
 
     def add_record(self, record: Record) -> Outcome:
         """Merge a record. Raises `RemoteError` (`counter-step`) if its counter jumps implausibly far."""
@@ -119,8 +118,6 @@ class Replica:
             self.leaves = self.leaves.delete(node)
         self._undigested.add(node)
 
-    # Removes.
-
     def add_remove(self, remove: Leave | AdminDocument) -> Outcome:
         stored = self.remove_under_same_key(remove)
         if stored is not None and remove.order <= stored.order:
@@ -142,7 +139,7 @@ class Replica:
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
     def drop_admin_document(self, key: NodeKey) -> None:
-        """Drop a document that is stored under a derived key (`per_admin_key`)."""
+        """Drop an admin document. `key` must be a derived key: a plain eviction is never dropped."""
         document = self.admin_documents[key]
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)
@@ -164,8 +161,8 @@ class Replica:
             self._derived_keys = self._derived_keys.set(document.subject, keys | {document.node})
 
     def evictions(self, node: NodeKey) -> list[NodeEviction]:
-        """All evictions of a node. If a node's key equals the derived key of another type of admin document, that
-        document evicts the node, as it does in older releases."""
+        """The latest eviction of a node, and the permanent copies of its evictions. Older releases read every admin
+        document as an eviction, so a document of any type under one of these keys counts as one here, too."""
         keys = (node, *self._derived_keys.get(node, ()))
         documents = (self.admin_documents[key] for key in keys if key in self.admin_documents)
         return [each if isinstance(each, NodeEviction) else read_as_eviction(each.document) for each in documents]
@@ -186,8 +183,6 @@ class Replica:
             self._undigested.add(key)
             changed.append(key)
         return changed
-
-    # Annexes.
 
     def compare_annex(self, annex: Annex) -> Outcome:
         """The outcome that `add_annex` would have. Raises `RemoteError` (`counter-step`) like `add_record`."""
@@ -219,7 +214,7 @@ class Replica:
         return outcome
 
     def drop_annexes(self, node: NodeKey, below: float = inf) -> None:
-        """Drop the annexes of a node whose counters are below a floor, by default all of them."""
+        """Drop the annexes of a node whose counters are less than `below`, by default all of them."""
         by_label: Map[str, Annex] = self.annexes.get(node, Map())
         dropped = [annex for annex in by_label.values() if annex.counter < below]
         if dropped:
@@ -233,8 +228,6 @@ class Replica:
     def sorted_annexes(self, node: NodeKey) -> list[Annex]:
         """The annexes of a node, in the order in which it wrote them."""
         return sorted(self.annexes.get(node, Map()).values(), key=lambda annex: (annex.counter, annex.label))
-
-    # All documents.
 
     def pop_obsolete(self) -> list[bytes]:
         """The hashes of the documents that were dropped since the last call. Records and removes that a newer one has

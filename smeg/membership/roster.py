@@ -56,7 +56,7 @@ class Verdict(Enum):
 
 
 class Roster:
-    """In all methods, `wall` is in seconds since 1970."""
+    """Sorts the nodes of a replica by their `Verdict`. In all methods, `wall` is in seconds since 1970."""
 
     def __init__(self, mesh: str, replica: Replica, chain: Chain) -> None:
         self._mesh = mesh
@@ -77,6 +77,7 @@ class Roster:
         self._indexed: Map[NodeKey, CertifiedNode] = Map()
         """Each node as it was certified when it was entered into the three indexes below."""
         self._evicted_or_orphaned: Map[NodeKey, None] = Map()
+        """Used as a persistent set."""
         self._invite_uses: Map[bytes, int] = Map()
         """By hash of the invitation: the number of its users that are neither evicted nor orphaned."""
         self._key_claims: Map[bytes, tuple[NodeKey, ...]] = Map()
@@ -97,8 +98,6 @@ class Roster:
         self._evicted_or_orphaned = other._evicted_or_orphaned
         self._invite_uses = other._invite_uses
         self._key_claims = other._key_claims
-
-    # The rules.
 
     def verdict(self, node: NodeKey, wall: int) -> Verdict:
         certified = self.certified(node)
@@ -150,8 +149,6 @@ class Roster:
         certificate = self._chain.issuer(invite)
         return isinstance(certificate, InviteCertificate) and self._invite_uses.get(invite, 0) > certificate.uses
 
-    # Updates.
-
     def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
         """Recompute the verdicts of nodes whose documents have changed, and the verdicts that depend on them."""
         affected = set(nodes)
@@ -186,8 +183,7 @@ class Roster:
 
     def _reindex_keys(self, node: NodeKey, before: CertifiedNode | None, after: CertifiedNode | None) -> set[NodeKey]:
         """Returns the nodes that claim an old or a new key of this node."""
-        old = _exchange_keys(before)
-        new = _exchange_keys(after)
+        old, new = _exchange_keys(before), _exchange_keys(after)
         for key in old - new:
             others = tuple(other for other in self._key_claims[key] if other != node)
             self._key_claims = self._key_claims.set(key, others) if others else self._key_claims.delete(key)
@@ -264,10 +260,9 @@ class Roster:
         self._next_expiry = min(self._next_expiry, certified.expires)
         return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
 
-    # Explanations.
-
     def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""
+        # `ranks` is the interned, sorted list of keys, so identity means that the keys are the same.
         if before.ranks is self.members.ranks or not before:
             return ()
         nodes = (before.ranks.keys[rank] for rank in self.members.ranks.since(before.ranks).gone)

@@ -27,7 +27,7 @@ CLOCK_CHECK_SECONDS = 5.0
 
 
 class SnapshotPublisher:
-    """`wall` returns seconds since 1970."""
+    """Remembers the last snapshots, and rebuilds those whose inputs have changed. `wall` returns Unix time."""
 
     def __init__(
         self,
@@ -47,7 +47,7 @@ class SnapshotPublisher:
         self._setting_timers = SettingTimers(clocks, wall)
         self._shown = ShownMembers()
         self.hidden: frozenset[NodeKey] = frozenset()
-        """The ephemeral members that are hidden because they are dead."""
+        """The dead ephemeral members. They are left out of the member table that other actors see."""
         self.is_collected = False
         """Whether this node is ephemeral and the mesh has garbage-collected it."""
         self.lagging_digest: bytes | None = None
@@ -76,11 +76,12 @@ class SnapshotPublisher:
         settings = self._poll_settings(schedule)
         authority = self._authority(settings)
         members = self._poll_members()
-        out: list[Message] = [] if members is last.members else [members]
-        has_changed = bool(out) or authority is not last.authority or annexes is not last.facts.annexes
+        are_members_new = members is not last.members
+        out: list[Message] = [members] if are_members_new else []
+        has_changed = are_members_new or authority is not last.authority or annexes is not last.facts.annexes
         if has_changed or not last.facts.is_valid_at(wall):
             facts = replace(last.facts, settings=settings, members=members.members, annexes=annexes, wall=wall)
-            self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if out else ())
+            self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if are_members_new else ())
             out.append(self._last)
         begin, end = self._last.facts.validity
         if isfinite(begin) or isfinite(end):
@@ -100,10 +101,8 @@ class SnapshotPublisher:
         is_same = chain.credentials is last.credentials and tallies == last.tallies
         if is_same and settings is self._last.facts.settings and not self.have_admins_signed():
             return last
-        admins = self._store.roster.admins.current()
-        return m.AuthorityChanged(
-            self._mesh, chain.issuers, admins, chain.credentials, tallies, self._store.replica.records
-        )
+        admins, records = self._store.roster.admins.current(), self._store.replica.records
+        return m.AuthorityChanged(self._mesh, chain.issuers, admins, chain.credentials, tallies, records)
 
     def have_admins_signed(self) -> bool:
         """Whether the certificates or other documents of admins have changed since the last announcement."""
@@ -128,10 +127,11 @@ class SnapshotPublisher:
             transfer.numbers is None,
             self.hidden,
             self.is_collected,
+            self._recovery.loss,
         )
-        if (inputs, self._recovery.loss) == self._announced_inputs:
+        if inputs == self._announced_inputs:
             return self._last.members
-        self._announced_inputs = inputs, self._recovery.loss
+        self._announced_inputs = inputs
         members = self.certain_members()
         members.prepare()
         hidden = self._shown.update(members, self.hidden)

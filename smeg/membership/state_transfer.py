@@ -31,6 +31,8 @@ INTERRUPTED_AFTER = 5.0
 OVERDUE_AFTER = 10.0
 """Seconds after the first interruption during which other members are asked for the state."""
 _HEADER = struct.Struct(f">{DIGEST_BYTES}sHHH")
+_HEADER_ITEM_BYTES = _HEADER.size + 2
+"""The header with its length prefix."""
 _MAX_PARTS = 0xFFFF
 _MAX_OUT_OF_ORDER = 16_384
 """Documents that are buffered because their part arrived before the one with their certificates."""
@@ -52,7 +54,7 @@ class PartHeader(Struct, frozen=True):
     """The number of all parts; 0 if the sender still waits for documents itself."""
 
     def with_documents(self, payload: bytes) -> bytes:
-        """A `STATE_PART` payload: this header, followed by the items of `payload`."""
+        """A `STATE_PART` payload: this header, followed by `payload` without its kind byte."""
         header = _HEADER.pack(self.state, self.index, self.of_members, self.total)
         return pack(PayloadKind.STATE_PART, [header]) + payload[1:]
 
@@ -99,13 +101,15 @@ class StateTransfer:
     def payloads_for(self, requester: Member) -> list[bytes]:
         """All documents of the mesh."""
         store = self._store
-        of_members, others = store.repair.full_state((self._own, requester.key), store.roster.members, _HEADER.size + 2)
+        first = self._own, requester.key
+        of_members, others = store.repair.full_state(first, store.roster.members, reserved=_HEADER_ITEM_BYTES)
         payloads = [*of_members, *others]
         if requester.record.protocol < Since.STATE_PARTS or len(payloads) > _MAX_PARTS:
             return payloads
-        counts = 0 if self.may_lack_removals else len(of_members), 0 if self.initial_sync.is_awaited else len(payloads)
+        member_parts = 0 if self.may_lack_removals else len(of_members)
+        total = 0 if self.initial_sync.is_awaited else len(payloads)
         state = store.replica.digest.of()
-        parts = [PartHeader(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
+        parts = [PartHeader(state, at, member_parts, total).with_documents(each) for at, each in enumerate(payloads)]
         return [*self.taken_numbers(requester), *parts] if len(parts) > 1 else parts
 
     def taken_numbers(self, requester: Member) -> list[bytes]:
@@ -176,9 +180,9 @@ class StateTransfer:
         if size < _FULL_PAYLOAD_BYTES:
             self.mark_complete()
             return False
-        if has_annexes:
+        if has_annexes:  # These releases send annexes after all removals.
             self.may_lack_removals = False
-        return len(transfer.received) == 1
+        return len(transfer.received) == 1  # One request is enough.
 
     def add_other_message(self, sender: bytes) -> None:
         """End an unnumbered transfer: the state is queued all at once, so any other message follows its end."""

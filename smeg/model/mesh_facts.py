@@ -41,7 +41,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     settings: SettingsInForce
     members: Members
-    """Without the dead ephemeral members that this node hides."""
+    """Without the ephemeral members that this node considers dead."""
     annexes: Annexes
     """This includes the annexes of nodes that are not members now."""
     wall: int
@@ -55,8 +55,6 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @property
     def mesh(self) -> str:
         return self.settings.mesh
-
-    # IPv4.
 
     @property
     def network(self) -> IPv4Network:
@@ -102,8 +100,6 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         with_range = (share for of_member in self.shares.values() for share in of_member if share in self.ranges)
         return Sites({share.location: self.ranges[share] for share in with_range}, first_sites(self.shares))
 
-    # Devices.
-
     @cached_property
     def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:
         """For the key of each device that has not expired, the peers that list it, even if an admin has evicted it."""
@@ -130,20 +126,18 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         """The IPv4 addresses of the `devices` that have one."""
         return device_addresses(self.network, self.devices)
 
-    # Time.
-
     @cached_property
     def validity(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
         lists = annexes_with_label(self.annexes, device_list.LABEL).values()
-        evicting = (
-            annex for node, annex in annexes_with_label(self.annexes, evictions.LABEL).items() if node in self.members
-        )
+        eviction_annexes = annexes_with_label(self.annexes, evictions.LABEL)
+        bodies = (annex.body for node, annex in eviction_annexes.items() if node in self.members)
+        signed_evictions = (evictions.read_evictions(self.mesh, body) for body in bodies)
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
         expiries = [
             *(device.expires for annex in lists for device in device_list.read_body(annex.body)),
-            *(evictions.read_evictions(self.mesh, annex.body)[1] for annex in evicting),
+            *(admin_expires for _, admin_expires in signed_evictions),
             *(former.until for former in former_keys if former is not None),
         ]
         past = (each for each in expiries if each <= self.wall)
@@ -151,7 +145,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return max(past, default=-inf), min(future, default=inf)
 
     def is_valid_at(self, wall: int) -> bool:
-        return self.validity[0] <= wall < self.validity[1]
+        begin, end = self.validity
+        return begin <= wall < end
 
     def at(self, wall: int) -> MeshFacts:
         """The state at this time. Usually that is the same object."""

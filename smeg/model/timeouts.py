@@ -1,11 +1,11 @@
 """Computes how timeouts grow under load and on slow links: every timeout extension and grace period is here.
 
-An *observer* monitors a member's heartbeats. An *epoch* is a round of the mesh-wide roll call. A node that is short of
-CPU declares no false failures, for three reasons:
+An *observer* monitors a member's heartbeats. An *epoch* is a round of the *roll call*, in which every member proves
+to the whole mesh that it is alive. A node that is short of CPU declares no false failures, for three reasons:
 
 1. It evaluates timeouts only up to the time until which it has sent and read everything (`smeg/liveness/lag.py`).
-2. Only unanswered pings prove that a member is silent (`smeg/liveness/monitored_member.py`).
-3. It measures its own *lag*, and reports it in its heartbeats. Everybody then waits longer, as this table says. This
+2. Only unanswered pings prove that a member has failed (`smeg/liveness/monitored_member.py`).
+3. It measures its own *lag* (processing delay), and reports it in its heartbeats. Everybody then waits longer. This
    resembles the local health multiplier of Lifeguard, the extension of SWIM.
 
 | Who waits | For what | How long | Why |
@@ -19,7 +19,7 @@ CPU declares no false failures, for three reasons:
 | a client | the tunnel to its new relay | `relay_move_delay` | Each move adds a record to the relay's load. |
 | a tunnel | a handshake or a negotiation | `TimeoutMargin` | A retry cancels the attempt that is in flight. |
 | a new flow | a direct path and a key | `TimeoutMargin` | They cost relays 17 messages, and most flows are short. |
-| a client | its next ping of a silent peer | `client_ping_pause` | The peer may be overloaded by such pings. |
+| a client | its next ping of an overdue peer | `client_ping_pause` | The peer may be overloaded by such pings. |
 | a dialler | a gossip handshake | `handshake_factor` | A retry doubles the work of the other end. |
 
 All times are in seconds. `docs/internals/testing.md` names a test for each rule.
@@ -57,7 +57,6 @@ KEY_DELAY_PER_LAG = 15
 CLIENT_PAUSE_FRACTION = 1 / 3
 MAX_CLIENT_PAUSE = 5.0
 MAX_HANDSHAKE_FACTOR = 4
-"""The highest `handshake_factor`."""
 
 CLIENTS_PER_TURN = 400
 MAX_TURNS = 3
@@ -93,8 +92,9 @@ def announced_lag(lag: float, turns: int) -> float:
 
 
 def measured_lag(announced: float) -> float:
-    """The inverse of `announced_lag`: exactly 4 or 6 s announce rare heartbeats. Lag is measured in milliseconds."""
-    return 0.0 if announced in (announced_lag(0.0, turns) for turns in range(2, MAX_TURNS + 1)) else announced
+    """The inverse of `announced_lag`: exactly 4 or 6 s mean rare heartbeats. Measured lags are rarely that round."""
+    only_announces_turns = any(announced == announced_lag(0.0, turns) for turns in range(2, MAX_TURNS + 1))
+    return 0.0 if only_announces_turns else announced
 
 
 def prune_delay(grace: float, lag: float) -> float:
@@ -144,15 +144,17 @@ class GracePeriods:
 
     def grant(self, keys: Iterable[NodeKey], now: float, lag: float = 0.0) -> None:
         self._until = {key: until for key, until in self._until.items() if until > now}
-        self._until.update(granted := dict.fromkeys(keys, now + NEWCOMER_GRACE + lag))
-        self._lags = {key: each for key, each in self._lags.items() if key in self._until} | dict.fromkeys(granted, lag)
+        self._lags = {key: each for key, each in self._lags.items() if key in self._until}
+        for key in keys:
+            self._until[key], self._lags[key] = now + NEWCOMER_GRACE + lag, lag
 
     def assumed_lag(self, key: NodeKey, now: float) -> float:
         return self._lags[key] if now < self._until.get(key, now) else 0.0
 
     def arrived(self, key: NodeKey, now: float) -> None:
         """Record a member's first heartbeat, which may extend the grace period for all."""
-        if key not in self._until and now < min(self.for_all_until + self._shortest_timeout, self._extensions_end_at):
+        may_extend_until = min(self.for_all_until + self._shortest_timeout, self._extensions_end_at)
+        if key not in self._until and now < may_extend_until:
             self.for_all_until = max(self.for_all_until, now + ARRIVAL_GRACE)
 
     def ends_at(self, key: NodeKey, now: float, *, is_orphan: bool = False) -> float:

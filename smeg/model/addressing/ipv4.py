@@ -41,7 +41,7 @@ MESH_LENGTH = 16
 """The prefix length of a mesh's network."""
 _HOST_NUMBERS = 1 << 15
 _DRAWS = 64
-"""Pseudo-random numbers that a member tries before it searches linearly."""
+"""Hashed host numbers that a member tries before it searches linearly."""
 _DEVICE_ADDRESSES = (1 << 14) - 2
 """Addresses for devices, without the first and the last one of their network."""
 
@@ -114,12 +114,12 @@ def resolve_numbers(
     for node, number in found.items():
         if (other := by_number.setdefault(number, node)) != node:
             conflicts.setdefault(number, [other]).append(node)
-    by_seniority = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
-    by_seniority = by_seniority and seniority.is_supported(members)
+    has_claims = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
+    by_seniority = has_claims and seniority.is_supported(members)
     for number, nodes in conflicts.items():
         claim = seniority.number_claim(number)
-        ranked = ((-seniority.held_for(annexes[node], claim) if by_seniority else 0, node) for node in nodes)
-        by_number[number] = min(ranked)[1]
+        held_for = {node: seniority.held_for(annexes[node], claim) if by_seniority else 0 for node in nodes}
+        by_number[number] = max(nodes, key=held_for.__getitem__)  # `nodes` is sorted, so the lowest key wins a tie.
     return {node: number for node, number in found.items() if by_number[number] == node}
 
 

@@ -1,9 +1,9 @@
 """Serialises the annex in which a peer lists its devices, and decides which listings are valid.
 
-A device is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that
-lists its key, or to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address is
-derived from its key, so a peer cannot claim a member's address for it. A device is valid until it expires, an admin
-evicts it (`evictions.py`), or its primary peer removes it or stops being a member. Every `wall` is Unix time.
+A device is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that lists its key, or
+to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address is derived from its key, so
+a peer cannot claim a member's address for it. A device is valid until it expires, an admin evicts it (`evictions.py`),
+or its primary peer removes it or stops being a member. Every `wall` is Unix time.
 """
 
 from __future__ import annotations
@@ -37,7 +37,6 @@ from smeg.replacing import replace
 LABEL = "static"
 """The label of the annex."""
 MAX_DEVICES_PER_PEER = 64
-"""Devices per peer."""
 LIFETIME = 365 * 24 * 3600
 """Seconds for which a device is valid by default."""
 NEVER = 253_370_764_800
@@ -135,7 +134,8 @@ def by_address(
     for wireguard, candidates in listed.items():
         address, listing = overlay_address(mesh, wireguard), valid_listing(mesh, candidates)
         if listing is not None and members.at(address) is None:
-            found[address] = _serving_peer(*listing, members, annexes), listing[1]
+            primary, device = listing
+            found[address] = _serving_peer(primary, device, members, annexes), device
     return found
 
 
@@ -149,8 +149,8 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
         for device in published_devices(annexes[node]):
             if device.expires > wall:
                 has_backup = device.details is not None and device.details.spare
-                listing = node, replace(device, primary_peer=node) if has_backup else device
-                found.setdefault(device.wireguard, []).append(listing)
+                listed = replace(device, primary_peer=node) if has_backup else device
+                found.setdefault(device.wireguard, []).append((node, listed))
     return found
 
 
@@ -176,9 +176,8 @@ def backup_peer_of(device: Device, members: Members) -> NodeKey | None:
     return backup.key if backup.role is Role.PEER and backup.certified.wireguard == details.spare_wireguard else None
 
 
-def _serving_peer(
-    primary: NodeKey, device: Device, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
-) -> NodeKey:
+def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: Annexes) -> NodeKey:
+    """The backup peer if its handshake report for the device is newer than the primary peer's; else the primary."""
     backup, key = backup_peer_of(device, members), device.wireguard
     if backup is None or published_report(annexes, backup, key).epoch <= published_report(annexes, primary, key).epoch:
         return primary
@@ -187,11 +186,9 @@ def _serving_peer(
 
 def published_devices(node_annexes: Mapping[str, Annex]) -> tuple[Device, ...]:
     """The devices in the annexes of one node, with their details."""
-    return (
-        tuple(_with_details(device, node_annexes) for device in read_body(node_annexes[LABEL].body))
-        if LABEL in node_annexes
-        else ()
-    )
+    if LABEL not in node_annexes:
+        return ()
+    return tuple(_with_details(device, node_annexes) for device in read_body(node_annexes[LABEL].body))
 
 
 def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[Device]:

@@ -60,7 +60,8 @@ def name_and_reason(value: bytes) -> tuple[str, str]:
     match = _SETTING_VALUE.fullmatch(value.decode(errors="replace"))
     if match is None:
         return "", ""
-    return match[1], match[2] if match[2] and match[2].isprintable() else ""
+    name, reason = match.groups(default="")
+    return name, reason if reason.isprintable() else ""
 
 
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
@@ -72,12 +73,9 @@ def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[b
 def signed_body(mesh: str, admin: AdminCertificate, signing_key: Secret, devices: Iterable[bytes]) -> bytes:
     """Build and sign the annex body that evicts the devices with these WireGuard keys, at most `MAX_EVICTED`."""
     keys = sorted(devices)
-    fields = {
-        "admin": base64(admin.document.raw),
-        "devices": [base64(key) for key in keys],
-        "signature": base64(sign(signing_key, _bytes_to_sign(mesh, keys))),
-    }
-    return orjson.dumps(fields)
+    fields = {"admin": base64(admin.document.raw), "devices": [base64(key) for key in keys]}
+    signature = sign(signing_key, _bytes_to_sign(mesh, keys))
+    return orjson.dumps({**fields, "signature": base64(signature)})
 
 
 def evicted_by_annexes(

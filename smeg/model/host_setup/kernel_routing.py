@@ -167,8 +167,9 @@ class ForeignRule(Struct, frozen=True):
     def is_catch_all(self) -> bool:
         """Whether it sends all unmarked packets of this host to a table, and accepts a default route from there."""
         skips_own_packets = self.has_other_selector or self.iif not in ("", "lo")
-        selectors = (skips_own_packets, self.source, self.destination, self.protocol, self.ports, self.users)
-        return bool(self.table) and not any(selectors) and bool(self.mark) == self.is_inverted and self.suppress == ANY
+        is_selective = any((skips_own_packets, self.source, self.destination, self.protocol, self.ports, self.users))
+        matches_unmarked = bool(self.mark) == self.is_inverted  # Either `not fwmark N`, or no mark at all.
+        return bool(self.table) and not is_selective and matches_unmarked and self.suppress == ANY
 
 
 class FullTunnelRule(Struct, frozen=True):

@@ -66,8 +66,8 @@ class Ranks:
         """Bytes of a bitmap of the list."""
         self.everybody = (1 << len(keys)) - 1
         """The bitmap with the bits of all keys."""
-        self._cached_changes: tuple[bytes, RankChanges] | None = None
-        """The tag of the list in the last call of `since`, and the result."""
+        self._cached_changes: dict[bytes, RankChanges] = {}
+        """The last result of `since`, under the tag of the earlier list."""
 
     @classmethod
     def of(cls, keys: tuple[NodeKey, ...]) -> Ranks:
@@ -89,9 +89,11 @@ class Ranks:
 
     def since(self, before: Ranks) -> RankChanges:
         """The difference from an earlier list."""
-        if self._cached_changes is None or self._cached_changes[0] != before.tag:
-            self._cached_changes = (before.tag, RankChanges(before, self))
-        return self._cached_changes[1]
+        changes = self._cached_changes.get(before.tag)
+        if changes is None:
+            changes = RankChanges(before, self)
+            self._cached_changes = {before.tag: changes}
+        return changes
 
     def rank(self, key: NodeKey) -> int | None:
         """The index of a key; None if it is not in the list."""
@@ -119,7 +121,6 @@ class Members(Mapping[NodeKey, Member]):
         self._rings_are_current = False
         """If False, `_rings` belongs to an earlier table, and `rings` updates it lazily."""
         self.ranks = Ranks.of(())
-        """All keys, sorted."""
         self._possible_peers = 0
         """The number of members that may be peers according to their certificates."""
         self._protocols: Counter[int] = Counter()
@@ -147,15 +148,7 @@ class Members(Mapping[NodeKey, Member]):
         A subset of a larger table (`part_of`) takes the roles from that table, because all nodes must agree on them.
         """
         result = Members()
-        old = [self._table[key] for key in changed if key in self._table]
-        new = [member for member in changed.values() if member is not None]
-        result._possible_peers = self._possible_peers + _possible_peers(new) - _possible_peers(old)
-        result._protocols = self._protocols + _protocols(new) - _protocols(old)
-        result._oldest_protocol = min((result if part_of is None else part_of)._protocols, default=VERSION)
-        result._declared_clients = _update_set(self._declared_clients, changed, _declares_client)
-        result.decrypting_relays = _update_set(self.decrypting_relays, changed, _must_decrypt)
-        result.rekeyed = _update_set(self.rekeyed, changed, _is_rekeyed)
-
+        result._summarise_records(self, changed, part_of)
         if part_of is None:
             changed = {**changed, **result._role_changes(changed, self)}
         added = [key for key, member in changed.items() if member is not None and key not in self._table]
@@ -164,18 +157,30 @@ class Members(Mapping[NodeKey, Member]):
         result._table = result._tracked.table
         result._clients = _update_set(self._clients, changed, _is_client)
         result.ranks = self.ranks.change(added, removed)
-        result._by_curve = _reindex(self._by_curve, _curve, changed, self._table, result._table)
-        result._by_wireguard = _reindex(self._by_wireguard, _wireguard, changed, self._table, result._table)
-        result._by_address = _reindex(self._by_address, _address, changed, self._table, result._table)
+        tables = changed, self._table, result._table
+        result._by_curve = _reindex(self._by_curve, lambda member: member.certified.curve, *tables)
+        result._by_wireguard = _reindex(self._by_wireguard, lambda member: member.certified.wireguard, *tables)
+        result._by_address = _reindex(self._by_address, lambda member: member.address, *tables)
         if result.all_support_idle_epochs:
-            result.metered = _update_set(
-                self.metered, changed if self.all_support_idle_epochs else result._table, _is_metered
-            )
-
+            to_check = changed if self.all_support_idle_epochs else result._table
+            result.metered = _update_set(self.metered, to_check, _is_metered)
         result._rings = self._rings
         has_same_roles = result.ranks is self.ranks and result._clients is self._clients
         result._rings_are_current = self._rings_are_current and has_same_roles
         return result
+
+    def _summarise_records(
+        self, before: Members, changed: Mapping[NodeKey, Member | None], part_of: Members | None
+    ) -> None:
+        """In a new table, fill in the counts and sets that do not depend on `acts_as_client`."""
+        old = [before._table[key] for key in changed if key in before._table]
+        new = [member for member in changed.values() if member is not None]
+        self._possible_peers = before._possible_peers + _possible_peers(new) - _possible_peers(old)
+        self._protocols = before._protocols + _protocols(new) - _protocols(old)
+        self._oldest_protocol = min((self if part_of is None else part_of)._protocols, default=VERSION)
+        self._declared_clients = _update_set(before._declared_clients, changed, _declares_client)
+        self.decrypting_relays = _update_set(before.decrypting_relays, changed, _must_decrypt)
+        self.rekeyed = _update_set(before.rekeyed, changed, _is_rekeyed)
 
     def changed_since(self, before: Members) -> set[NodeKey]:
         """The members that were added, removed or changed since an earlier table."""
@@ -250,7 +255,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def all_support_idle_epochs(self) -> bool:
-        """Whether all members accept the longer heartbeat and roll call intervals of idle or metered nodes."""
+        """Whether all members accept the longer heartbeat and liveness intervals of idle or metered nodes."""
         return self._oldest_protocol >= Since.IDLE_EPOCHS
 
     @property
@@ -335,18 +340,6 @@ def _must_decrypt(member: Member) -> bool:
 
 def _is_metered(member: Member) -> bool:
     return member.record.client == METERED and member.role is Role.CLIENT
-
-
-def _curve(member: Member) -> bytes:
-    return member.certified.curve
-
-
-def _wireguard(member: Member) -> bytes:
-    return member.certified.wireguard
-
-
-def _address(member: Member) -> IPv6Address:
-    return member.address
 
 
 def _reindex(

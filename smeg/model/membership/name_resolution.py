@@ -68,9 +68,8 @@ class NameResolver(Generic[T_co]):
         by_id, by_name = list(self._id_matches(text)), self._by_name.get(text, [])
         if (by_id and len(text) >= SHORT_ID_LENGTH) or _WHOLE_ID.fullmatch(text):
             return [each.value for each in by_id]
-        if len(text) >= MIN_ID_PREFIX:
-            by_name = by_name + [each for each in by_id if text not in each.names]
-        found = by_name or by_id
+        competing_ids = [each for each in by_id if text not in each.names] if len(text) >= MIN_ID_PREFIX else []
+        found = [*by_name, *competing_ids] or by_id
         rank = min((each.rank for each in found), default=0)
         return [each.value for each in found if each.rank == rank]
 

@@ -66,8 +66,9 @@ def sorted_differences(one: tuple[NodeKey, ...], other: tuple[NodeKey, ...]) -> 
         return sorted(set(one).difference(other)), sorted(set(other).difference(one))
     middle = len(one) // 2
     at = bisect_left(other, one[middle])
-    low, high = sorted_differences(one[:middle], other[:at]), sorted_differences(one[middle:], other[at:])
-    return low[0] + high[0], low[1] + high[1]
+    low_in_one, low_in_other = sorted_differences(one[:middle], other[:at])
+    high_in_one, high_in_other = sorted_differences(one[middle:], other[at:])
+    return low_in_one + high_in_one, low_in_other + high_in_other
 
 
 class _Ring:
@@ -108,11 +109,8 @@ _RingSet = tuple[_Ring, ...]
 """The same keys on all rings, or on the first few."""
 
 
-def _build_rings(
-    keys: tuple[NodeKey, ...], width: int, similar: tuple[tuple[NodeKey, ...], _RingSet] | None
-) -> _RingSet:
-    """Put these keys on the first `width` rings, starting from the `similar` keys and rings if that is faster."""
-    before, rings = similar or ((), ())
+def _build_rings(keys: tuple[NodeKey, ...], width: int, before: tuple[NodeKey, ...], rings: _RingSet) -> _RingSet:
+    """Put these keys on the first `width` rings. If it is faster, start from the `rings` of the keys `before`."""
     if keys == before:
         return rings
     if not keys:
@@ -142,10 +140,10 @@ class Rings:
         """Sorted."""
         self.clients = clients
         """Sorted."""
-        self._rings: _RingSet = _build_rings(peers, RINGS, None if similar is None else (similar.peers, similar._rings))
-        self._client_rings: _RingSet = _build_rings(
-            clients, CLIENT_PEERS, None if similar is None else (similar.clients, similar._client_rings)
-        )
+        old_peers, old_rings = (similar.peers, similar._rings) if similar else ((), ())
+        old_clients, old_client_rings = (similar.clients, similar._client_rings) if similar else ((), ())
+        self._rings: _RingSet = _build_rings(peers, RINGS, old_peers, old_rings)
+        self._client_rings: _RingSet = _build_rings(clients, CLIENT_PEERS, old_clients, old_client_rings)
         self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
         """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
         self._preferred_cache: dict[NodeKey, tuple[NodeKey, ...]] = {}
@@ -248,31 +246,32 @@ class Rings:
             return ()
         ring = self._rings[0]
         size = len(ring.keys)
-        nearest: list[tuple[int, NodeKey]] = []
+        distances: dict[NodeKey, int] = {}
         for probe in probes(client):
             start = bisect_left(ring.positions, probe)
             for index in range(start, start + size):
-                distance = (ring.positions[index % size] - probe) % _RING_LENGTH
-                if len(nearest) == count and distance >= nearest[-1][0]:
+                peer, distance = ring.keys[index % size], (ring.positions[index % size] - probe) % _RING_LENGTH
+                if len(distances) == count and distance >= max(distances.values()):
                     break
-                peer = ring.keys[index % size]
-                was_nearer = any(other == peer and other_distance <= distance for other_distance, other in nearest)
-                if peer not in skip and not was_nearer:
-                    others = [entry for entry in nearest if entry[1] != peer]
-                    nearest = sorted([*others, (distance, peer)])[:count]
-        return tuple(peer for _, peer in nearest)
+                if peer not in skip and distance < distances.get(peer, _RING_LENGTH):
+                    distances[peer] = distance
+                    if len(distances) > count:
+                        del distances[max(distances, key=lambda key: (distances[key], key))]
+        return tuple(sorted(distances, key=lambda key: (distances[key], key)))
 
     def clients_of(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The clients whose `upstream` has this peer, sorted. Whole arcs of the rings are sliced, because testing each
         of thousands of clients would be slow."""
         if not self.clients or not self.is_peer(peer) or peer in skip:
             return []
-        previous = self._previous(1, peer, skip)
-        if previous is None or self._previous(1, previous, skip) == peer:
+        first_ring, second_ring = 0, 1
+        previous = self._previous(second_ring, peer, skip)
+        if previous is None or self._previous(second_ring, previous, skip) == peer:
+            # With at most two live peers, every client connects to all of them.
             return [key for key in self.clients if key not in skip]
-        found = {*self._arc(0, peer, skip), *self._arc(1, peer, skip)}
+        found = {*self._arc(first_ring, peer, skip), *self._arc(second_ring, peer, skip)}
         # A client whose first peer is the same on both rings takes the next peer on the second ring.
-        found |= set(self._arc(0, previous, skip)).intersection(self._arc(1, previous, skip))
+        found |= set(self._arc(first_ring, previous, skip)).intersection(self._arc(second_ring, previous, skip))
         return sorted(key for key in found if key not in skip)
 
     def _previous(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> NodeKey | None:

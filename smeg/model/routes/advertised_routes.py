@@ -111,7 +111,7 @@ def sign_route(route: AdvertisedRoute, prefix: IPv6Network, into: str, seed: Sec
 
 
 def pack_routes(routes: Iterable[AdvertisedRoute]) -> bytes:
-    """Pack several routes to one prefix as a tree: each hop once, after the number of the hop before it."""
+    """Pack several routes to one prefix as a tree: each hop once, after its parent's number. The root is 0."""
     numbers: dict[tuple[Hop, ...], int] = {(): 0}
     entries: list[bytes] = []
     for route in routes:
@@ -141,7 +141,7 @@ def unpack_routes(raw: bytes) -> tuple[AdvertisedRoute, ...]:
 
 
 def _unpack_hop(raw: bytes, at: int) -> tuple[Hop, int]:
-    """The hop that begins at `at`, and the position after it."""
+    """The hop that begins at `at`, and the offset after it."""
     if len(raw) - at < HOP_BYTES:
         raise RemoteError("malformed", "the hop is cut short")
     mesh, node, near, far, weight, mask = _HOP.unpack_from(raw, at)
@@ -162,7 +162,9 @@ def _pack_text(text: str) -> bytes:
 
 
 def _read_text(raw: bytes, at: int) -> tuple[str, int]:
-    end = at + 1 + raw[at] if at < len(raw) else len(raw) + 1
+    """The length-prefixed text that begins at `at`, and the offset after it."""
+    length = raw[at] if at < len(raw) else 0
+    end = at + 1 + length
     text = raw[at + 1 : end]
     if end > len(raw) or len(text) > MAX_NAME or not text.isascii() or not text.decode("ascii").isprintable():
         raise RemoteError("malformed", "the name in the hop is cut short, too long or not printable")
@@ -176,11 +178,8 @@ def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
     for route in advertisement.routes:
         if route.hops[-1].node != by:
             raise RemoteError("forged-way", "the route is advertised by another node")
-        if (
-            len(route.hops) != advertisement.length
-            or route.mask & served_parts
-            or bool(route.hops[0].mesh) != advertisement.overlay
-        ):
+        is_same_kind = bool(route.hops[0].mesh) == advertisement.overlay
+        if len(route.hops) != advertisement.length or not is_same_kind or route.mask & served_parts:
             raise RemoteError("forged-way", "the routes of the advertisement differ in length or kind, or share a part")
         served_parts |= route.mask
         _check_hops(route, advertisement.prefix, into)
@@ -193,8 +192,8 @@ def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed:
         hop_members = memberships(route, into)
         if any(allowed(*membership) is None for membership in hop_members):
             raise RemoteError("unproven-way", "the hop is by a node that does not prove to be in that mesh")
-        grant = allowed(*hop_members[0]) if not advertisement.overlay else None
-        if grant is not None and not may_advertise(grant, advertisement.prefix):
+        origin_grant = allowed(*hop_members[0]) if not advertisement.overlay else None
+        if origin_grant is not None and not may_advertise(origin_grant, advertisement.prefix):
             what = f"{advertisement.prefix} is not within what the certificate of its origin allows"
             raise RemoteError("not-allowed", what)
     grant = allowed(into, by)

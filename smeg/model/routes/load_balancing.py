@@ -36,6 +36,8 @@ DEFAULT = prefix(0, 0)
 """The default route."""
 OVERLAY_BITS = 64
 """The length of a mesh's prefix."""
+_GLOBAL_UNICAST = IPv6Network("2000::/3")
+_MAX_SHARD_BITS = 8
 _FIXED_POINT_SCALE = 2.0**32
 _LOG_OFFSET = 46.0
 """Keeps costs positive: the logarithm of a variate is never below -46."""
@@ -46,7 +48,7 @@ weights still get their shares to within a few hundredths."""
 
 def part_of(address: IPv6Address) -> int:
     """The part of its mesh in which an address lies."""
-    return address.packed[8] >> (8 - PART_BITS)
+    return address.packed[OVERLAY_BITS // 8] >> (8 - PART_BITS)
 
 
 def prefixes(overlay: IPv6Network, mask: int) -> list[IPv6Network]:
@@ -102,7 +104,8 @@ def shards(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
 
 def is_part_of_default(network: IPv6Network) -> bool:
     """Whether a route leads to an exit: it is the default route, or one of the at most 256 shards of 2000::/3."""
-    return network == DEFAULT or (network.prefixlen <= 11 and network.network_address.packed[0] >> 5 == 1)
+    is_short_enough = network.prefixlen <= _GLOBAL_UNICAST.prefixlen + _MAX_SHARD_BITS
+    return network == DEFAULT or (is_short_enough and network.network_address in _GLOBAL_UNICAST)
 
 
 def _variate(*inputs: bytes) -> float:

@@ -68,13 +68,8 @@ class Share:
     def fields(self) -> dict[str, object]:
         mapped_subnet = self.range if isinstance(self.range, int) else str(self.range)
         optional = {"both_ways": True} if self.both_ways else {}
-        return {
-            "network": str(self.network),
-            "site": self.site,
-            "range": mapped_subnet,
-            "translated": self.translated,
-            **optional,
-        }
+        fields = {"network": str(self.network), "site": self.site, "range": mapped_subnet}
+        return {**fields, "translated": self.translated, **optional}
 
 
 Range = int | IPv4Network
@@ -184,10 +179,10 @@ def routable_shares(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> t
 
 
 def range_holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
-    """The site and network that has each range. If two members publish the same range, `seniority` decides."""
+    """The site and network that has each range. In a conflict the longest holder wins, then the lower key."""
     found: dict[Range, Location] = {}
-    by_key = (share for node in sorted(shared) for share in shared[node] if share.range)
-    for share in sorted(by_key, key=lambda share: -share.held_for):
+    in_key_order = (share for node in sorted(shared) for share in shared[node] if share.range)
+    for share in sorted(in_key_order, key=lambda share: -share.held_for):
         found.setdefault(share.range, share.location)
     return found
 
@@ -229,16 +224,18 @@ def _free_range(share: Share, taken: Container[Range]) -> int:
 
 def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
     """The mapped subnet of a share, if any. `mesh` is the mesh's IPv4 network."""
-    if not share.range or isinstance(share.range, IPv4Network):
-        return share.range or None
+    if isinstance(share.range, IPv4Network):
+        return share.range
+    if not share.range:
+        return None
     start = int(mesh.network_address) + (share.range << 8)
     return IPv4Network((start + (int(share.network.network_address) & 0xFF), share.network.prefixlen))
 
 
 def member_and_device_networks(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Network]:
     """The parts of a mesh's network that have the addresses of members, and of devices."""
-    members, upper = mesh.subnets()
-    return members, list(upper.subnets())[-1]
+    lower_half, _ = mesh.subnets()
+    return lower_half, ipv4.last_quarter(mesh)
 
 
 def first_sites(shared: Mapping[NodeKey, Collection[Share]]) -> dict[IPv4Network, str]:
@@ -270,10 +267,10 @@ def choose_routers(
     failover, because the other site has different hosts.
     """
     chosen = {}
-    for network, both_ways in _routers(mesh, own, shared).items():
-        alive = [node for node in both_ways if is_reachable(node)]
-        running = [node for node in alive if node not in stopped] or alive
-        candidates = [node for node in running if both_ways[node]] or running
+    for network, routers in _routers(mesh, own, shared).items():
+        reachable = [node for node in routers if is_reachable(node)]
+        running = [node for node in reachable if node not in stopped] or reachable
+        candidates = [node for node in running if routers[node].both_ways] or running
         if candidates:
             previous = before.get(network)
             chosen[network] = previous if previous in candidates else candidates[0]
@@ -282,17 +279,17 @@ def choose_routers(
 
 def _routers(
     mesh: IPv4Network, own: NodeKey, shared: Mapping[NodeKey, Collection[Share]]
-) -> dict[IPv4Network, dict[NodeKey, bool]]:
-    """For each prefix that `own` does not share itself: its routers, and whether each shares it both ways."""
+) -> dict[IPv4Network, dict[NodeKey, Share]]:
+    """For each prefix that `own` does not share itself: its routers, each with its `Share`."""
     ranges = range_holders(shared)
-    routers: dict[IPv4Network, dict[NodeKey, bool]] = {}
+    routers: dict[IPv4Network, dict[NodeKey, Share]] = {}
     first_site = first_sites(shared)
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
             if mapped_subnet := held_range(mesh, share, ranges):
-                routers.setdefault(mapped_subnet, {})[node] = share.both_ways
+                routers.setdefault(mapped_subnet, {})[node] = share
             if first_site[share.network] == share.site and share.network not in ranges:
-                routers.setdefault(share.network, {})[node] = share.both_ways
+                routers.setdefault(share.network, {})[node] = share
     for share in shared.get(own, ()):
         routers.pop(share.network, None)
         if mapped_subnet := range_of(mesh, share):

@@ -105,10 +105,7 @@ class DnsRecords:
 
     def external_domains(self) -> list[str]:
         """The distinct external domains, whose number is limited. `a.example.org` and `b.example.org` count as one."""
-        return outermost(
-            each.base.partition(".")[2] if each.is_exact and each.base.count(".") > 1 else each.base
-            for each in self.outside
-        )
+        return outermost(map(_counted_domain, self.outside))
 
     def covering(self, key: str) -> DnsRecord | None:
         """The record with this key, or else the closest wildcard or split DNS domain above it."""
@@ -136,6 +133,12 @@ class DnsRecords:
             raise LocalError(code, f"in {mesh_name}, {label} is already a DNS record", hint)
 
 
+def _counted_domain(record: DnsRecord) -> str:
+    """An exact name counts as its parent domain, unless that is a top-level domain."""
+    _, _, parent = record.base.partition(".")
+    return parent if record.is_exact and "." in parent else record.base
+
+
 def full_name(key: str, mesh_zone: str) -> str:
     return key.removesuffix(".") if key.endswith(".") else f"{key}.{mesh_zone}"
 
@@ -158,11 +161,11 @@ def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
 
 def checked_key(key: str) -> str:
     """Return `key` if it is in canonical form. Raises `ValueError` otherwise."""
-    base = key.removeprefix(WILDCARD)
-    if base != (f"{external_domain(base)}." if key.endswith(".") else domain(base)):
+    base, is_external = key.removeprefix(WILDCARD), key.endswith(".")
+    if base != (f"{external_domain(base)}." if is_external else domain(base)):
         raise ValueError("is not written in lower case and ASCII")
-    if not key.endswith(".") and len(key) > MAX_INSIDE_LENGTH:
+    if not is_external and len(key) > MAX_INSIDE_LENGTH:
         raise ValueError(f"has more than {MAX_INSIDE_LENGTH} characters before the zone of the mesh")
-    if not key.endswith(".") and _SUBNET_HOST_LABEL.fullmatch(key.partition(".")[0]):
+    if not is_external and _SUBNET_HOST_LABEL.fullmatch(key.partition(".")[0]):
         raise ValueError("has the form that is reserved for the machines in shared subnets")
     return key

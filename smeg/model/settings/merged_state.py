@@ -51,6 +51,10 @@ class ChangeVersion(Struct, frozen=True):
     setting: Setting
     """The highest such version: the original or a copy."""
 
+    @property
+    def is_trial(self) -> bool:
+        return bool(summary(self.setting).until)
+
 
 class MergedState:
     """The state of one setting. `settings` are its versions, the highest number first."""
@@ -71,7 +75,7 @@ class MergedState:
 
     def without_trials(self) -> MergedState:
         """Preview the state after all current trials have timed out."""
-        trials = {(self.name, id_) for id_, each in self.changes.items() if summary(each.setting).until}
+        trials = {(self.name, id_) for id_, each in self.changes.items() if each.is_trial}
         clock = replace(self._clock, expired_trials=frozenset(trials))
         return MergedState(self.name, self.settings, self._removals, clock)
 
@@ -104,7 +108,8 @@ class MergedState:
     def in_future(self) -> dict[ChangeId, bool]:
         """Admins' signed verdicts on whether a change was dated in the future. One positive verdict suffices."""
         contexts = (each.setting.causal_context for each in self.versions if each.setting.causal_context is not None)
-        return dict(sorted(item for each in contexts for item in each.in_future.items() if item[0] in self.changes))
+        verdicts = sorted(verdict for each in contexts for verdict in each.in_future.items())  # True sorts last.
+        return {id_: is_in_future for id_, is_in_future in verdicts if id_ in self.changes}
 
     @cached_property
     def concurrent(self) -> list[ChangeVersion]:
@@ -118,7 +123,7 @@ class MergedState:
 
     def _is_ended_trial(self, version: ChangeVersion) -> bool:
         """Whether a change is a trial that has timed out here, or was ended by a version whose signer had seen it."""
-        if not summary(version.setting).until:
+        if not version.is_trial:
             return False
         id_ = version.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
@@ -148,7 +153,7 @@ class MergedState:
         if self.winner is None:
             return []
         in_force = summary(self.winner.setting).content
-        permanent = (each for each in self.concurrent if not summary(each.setting).until)
+        permanent = (each for each in self.concurrent if not each.is_trial)
         return [each for each in permanent if summary(each.setting).content != in_force]
 
     @cached_property

@@ -110,7 +110,8 @@ def pack(writes: Mapping[str, RecordWrite]) -> bytes:
     admins: dict[bytes, int] = {}
     targets: dict[PackedTarget, int] = {}
     rows = []
-    for each in (*(each for each in writes.values() if each.record is not None), *tombstones):
+    live = [each for each in writes.values() if each.record is not None]
+    for each in (*live, *tombstones):
         (admin, version), record = each.change, each.record
         target = None if record is None else targets.setdefault(packed_target(record.target), len(targets))
         is_forwarded = record is not None and record.is_forwarded
@@ -124,17 +125,14 @@ def unpack(value: bytes) -> Mapping[str, RecordWrite] | None:
     try:
         content = msgspec.convert(parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)), _Value)
         targets = [read_target(each) for each in content.targets]
-        return {
-            checked_key(row.key): RecordWrite(
-                row.key,
-                None if row.target is None else DnsRecord(row.key, targets[row.target], row.is_forwarded),
-                (content.admins[row.admin], row.version),
-                row.at,
-            )
-            for row in content.names
-        }
+        writes = {}
+        for row in content.names:
+            record = None if row.target is None else DnsRecord(row.key, targets[row.target], row.is_forwarded)
+            change = content.admins[row.admin], row.version
+            writes[checked_key(row.key)] = RecordWrite(row.key, record, change, row.at)
     except (zlib.error, ValueError, IndexError):
         return None
+    return writes
 
 
 def packed_target(target: NodeKey | SubnetHost) -> PackedTarget:

@@ -70,7 +70,8 @@ def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> It
         for write in (unpack(version.value) or {}).values():
             containing[write].append(version)
     for write, carriers in containing.items():
-        (admin, number), detail = write.change, _describe(write, member_name)
+        admin, number = write.change
+        detail = _describe(write, member_name)
         if original := next((each for each in carriers if each.by == admin), None):
             yield HistoryLine(original, detail, time_and_number=(write.at, number))
         else:
@@ -94,7 +95,7 @@ def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Ite
             details = (
                 "" if each.port == DNS_PORT else f"the port {each.port}",
                 "" if each.second is None else f"the second server {each.second.text(member_name)}",
-                each.site and f"the site {each.site}",
+                f"the site {each.site}" if each.site else "",
             )
             if admin == version.by:
                 detail = f"{key.removesuffix('.')} is forwarded with {', '.join(filter(None, details))}"
@@ -105,5 +106,6 @@ def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Ite
 def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
         if (key := key_in_setting_name(each.name)) is not None:
-            (name, reason), detail = name_and_reason(each.value), f"WireGuard key {wireguard_text(key)}"
+            name, reason = name_and_reason(each.value)
+            detail = f"WireGuard key {wireguard_text(key)}"
             yield HistoryLine(each, f"{reason}; {detail}" if reason else detail, key, name)

@@ -87,10 +87,8 @@ def _last_writer_conflict(
         return None
     winner, *losers = mesh.signers([state.concurrent[0], *state.lost])
     lost = " and ".join(losers)
-    message = (
-        f"{winner} and {lost} changed {subject} of {mesh.name} concurrently; the version of {lost} is not in force"
-    )
-    return kind.problem(message, mesh=mesh.name)
+    conflict = f"{winner} and {lost} changed {subject} of {mesh.name} concurrently"
+    return kind.problem(f"{conflict}; the version of {lost} is not in force", mesh=mesh.name)
 
 
 def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
@@ -113,13 +111,13 @@ def _legacy_tag_values(merged_states: MergedStates, mesh: MeshAndSigners) -> Ite
 
 
 def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
-    concurrent = (
-        merged_states[name].concurrent if name in merged_states else ()
-        for name in (name_merging.SETTING, split_dns_options.SETTING)
+    records, options = merged_states.get(name_merging.SETTING), merged_states.get(split_dns_options.SETTING)
+    merged = split_dns_options.merge_with_names(
+        records.concurrent if records else (), options.concurrent if options else ()
     )
-    if not (lost := split_dns_options.merge_with_names(*concurrent).lost):
+    if not merged.lost:
         return None
-    names = abridged_list([key.removesuffix(".") for key in lost])
+    names = abridged_list([key.removesuffix(".") for key in merged.lost])
     message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
     return DNS_RECORDS_CONFLICT.problem(message)
 

@@ -108,7 +108,7 @@ def vector_of(versions: Iterable[Version]) -> dict[bytes, int]:
 
 
 def join_vector(ids: Iterable[ChangeId]) -> dict[bytes, int]:
-    """Join change ids into a version vector: the highest number of each admin."""
+    """Join (admin, number) pairs into a version vector. After sorting, each admin's highest number is last and wins."""
     return dict(sorted(ids))
 
 
@@ -133,10 +133,8 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
 @lru_cache(maxsize=64)
 def _admin_key(certificate: bytes) -> bytes:
     """The key in an admin certificate that the document store has already verified."""
-    return parse(certificate)[1].signer("key")
-
-
-# Versions of release 1.2.
+    _, fields = parse(certificate)
+    return fields.signer("key")
 
 
 def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:
@@ -162,8 +160,8 @@ def _legacy_rollback(setting: Setting, lower: Sequence[Version]) -> Version | No
     own_summary = summary(setting)
     if not trials or own_summary.until or any(summary(each.setting).content == own_summary.content for each in trials):
         return None
-    trial = trials[0].setting
-    signer_vector = join_vector([*trials[0].signer_vector.items(), (trial.by, trial.version)])
+    trial, trial_vector = trials[0].setting, trials[0].signer_vector
+    signer_vector = join_vector([*trial_vector.items(), (trial.by, trial.version)])
     for former in reversed(lower):
         if not former.is_void and former.number <= trial.version and summary(former.setting) == own_summary:
             return Version(setting, former.change, signer_vector)

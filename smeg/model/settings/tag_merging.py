@@ -45,7 +45,8 @@ class MergedTags(Struct, frozen=True):
 
     def next_value(self, tags: frozenset[str], admission_id: bytes | None) -> bytes:
         """The value of a version that changes the member's tags to these."""
-        still_revoked = sorted(self.revoked.keys() - tags, key=lambda tag: (max(n for _, n in self.revoked[tag]), tag))
+        revoked_in = {tag: max(number for _, number in self.revoked[tag]) for tag in self.revoked.keys() - tags}
+        still_revoked = sorted(revoked_in, key=lambda tag: (revoked_in[tag], tag))
         revoked = [*still_revoked, *sorted(self.tags - tags)][-MAX_TOMBSTONES:]
         earlier = {tag: self.granted[tag] for tag in tags & self.tags}
         earlier |= {tag: self.revoked[tag] for tag in revoked if tag in self.revoked}
@@ -78,12 +79,12 @@ def signed_tags(value: bytes) -> frozenset[str]:
 def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> MergedTags | None:
     """Merge the concurrent versions. None if none of them is about this membership."""
     if all(each.change.is_legacy for each in concurrent):
-        # Follow release 1.2, which uses only the winner: there may be no admin online to sign a merge for it.
+        # Like release 1.2, use only the winner (the first): there may be no admin online to sign a merge for it.
         concurrent = concurrent[:1]
     contents = ((each.change, _parse_for_admission(each.setting.value, admission_id)) for each in concurrent)
     versions = [(change, _read(change, content)) for change, content in contents if content is not None]
     if len(versions) < 2:
-        return versions[0][1] if versions else None
+        return next((tags for _, tags in versions), None)
     granted = _surviving_writes([(change, each.granted) for change, each in versions])
     revoked = _surviving_writes([(change, each.revoked) for change, each in versions])
     legacy = {change.id for change, _ in versions if change.is_legacy}

@@ -76,12 +76,13 @@ def owner_of(setting: str) -> bytes:
     invitation's hash. Empty for other settings."""
     if not setting.startswith(PREFIX):
         return b""
-    kind, _, text = setting.removeprefix(PREFIX).rpartition(":")
+    qualifier, _, text = setting.removeprefix(PREFIX).rpartition(":")
     try:
         found = b32decode(text + "=" * (-len(text) % 8), casefold=True)
     except ValueError:
         return b""
-    return found[:PREFIX_BYTES] if kind and not is_device_setting(setting) else found
+    is_for_invitation = bool(qualifier) and not is_device_setting(setting)
+    return found[:PREFIX_BYTES] if is_for_invitation else found
 
 
 def value(tags: Iterable[str]) -> bytes:
@@ -97,9 +98,8 @@ def parse_tags(tags: Iterable[object]) -> frozenset[str]:
             # Only rules write `tag:` before a tag.
             name = tag.removeprefix("tag:")
             suggestion = f" (did you mean {name}?)" if is_label(name) else did_you_mean(name)
-            raise LocalError(
-                "bad-argument", f"the tag {tag[:60]!r} is not {LABEL_RULE}{suggestion}", "choose another word"
-            )
+            message = f"the tag {tag[:60]!r} is not {LABEL_RULE}{suggestion}"
+            raise LocalError("bad-argument", message, "choose another word")
     return _check_count(found)
 
 

@@ -44,7 +44,7 @@ class WgPeer(Struct, frozen=True):
     public_key: bytes
     """32 bytes."""
     allowed_ips: tuple[IPv6Network, ...] = ()
-    """Sorted. No other peer has a prefix that overlaps these."""
+    """Sorted. IPv4 prefixes are IPv4-mapped. No other peer has a prefix that overlaps these."""
     endpoint: Endpoint | None = None
     keepalive: int = 0
     """In seconds; 0 is off."""
@@ -53,7 +53,7 @@ class WgPeer(Struct, frozen=True):
 
 
 class InterfaceState(Struct, frozen=True):
-    """The whole state of an interface. `plan.difference` compares it field by field."""
+    """The whole state of an interface."""
 
     public_key: bytes
     """32 bytes, or empty if the interface has no private key yet."""
@@ -101,7 +101,7 @@ class PeerStats(Struct, frozen=True):
     """Seconds since the last handshake; None if there was none."""
     received: int
     sent: int
-    """Like `received`, in bytes."""
+    """Both counters are in bytes."""
 
     def has_answered(self, received: int) -> bool:
         """Whether the peer has sent more than handshake initiations since the counter was at `received`. A peer that

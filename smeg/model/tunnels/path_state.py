@@ -101,6 +101,7 @@ class PathState(Struct, frozen=True):
     silence: Silence | None = None
     """Set while the direct (unrelayed) tunnel to the member does not answer."""
     is_silent_through_relay: bool = False
+    """Whether the relayed tunnel does not answer."""
     roamed_to: Endpoint | None = None
     """If the member is a relay: the endpoint to which WireGuard has roamed from the configured one."""
     diagnosis: Diagnosis | None = None
