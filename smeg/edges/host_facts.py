@@ -28,7 +28,6 @@ from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.problems.kind import without_surrogates
 
 MAX_NAMES = 16
-"""The maximum number of host names that are looked up."""
 RESOLVE_SECONDS = 2.0
 _TIME_ERROR = 5
 """adjtimex(2) returns this while the clock is not synchronised."""
@@ -75,7 +74,6 @@ def collect_facts(
 
 
 def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
-    """The interfaces that have these addresses of this host."""
     published = set(addresses)
     ipv4 = {each.interface for each in ipv4_addresses() if str(each.address) in published}
     ipv6 = {each.interface for each in ipv6_addresses() if str(each.address) in published}
@@ -104,11 +102,11 @@ def _tun_error() -> str | None:
 
 def _bind_errors(config: Config) -> dict[tuple[str, int], str]:
     """Try to bind the daemon's ports. Returns the error for each (protocol, port), which is empty on success."""
-    found = {("udp", config.wireguard_port): _bind_error(socket.SOCK_DGRAM, "*", config.wireguard_port)}
+    errors = {}
     if config.gossip_port:
-        tcp = {("tcp", config.gossip_port): _bind_error(socket.SOCK_STREAM, config.gossip_address, config.gossip_port)}
-        found = {**tcp, **found}
-    return found
+        errors["tcp", config.gossip_port] = _bind_error(socket.SOCK_STREAM, config.gossip_address, config.gossip_port)
+    errors["udp", config.wireguard_port] = _bind_error(socket.SOCK_DGRAM, "*", config.wireguard_port)
+    return errors
 
 
 def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
@@ -184,5 +182,5 @@ def _lookup_error(name: str) -> str:
     try:
         resolve(name, 1, RESOLVE_SECONDS)
     except LocalError as error:
-        return error.problem.message.rpartition(": ")[2]
+        return error.problem.message.rpartition(": ")[2]  # Only the resolver's reason.
     return ""

@@ -38,17 +38,15 @@ def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
 
 
 class ForwardingPlan(Struct, frozen=True):
-    """`is_filtered`: the main nftables table is loaded. Without it, `share` and `exit offer` enable no forwarding."""
+    """Decides which traffic this host forwards, and which sysctls and firewall openings that needs."""
 
     layout: Layout
-    is_filtered: bool
+    is_filtered: bool  # Whether the main nftables table is loaded. `share` and `exit offer` forward nothing without it.
 
     @property
     def _baseline(self) -> Sysctls:
         """The values that the sysctls would have without smegmesh."""
         return self.layout.facts.sysctls
-
-    # Which traffic has to be forwarded.
 
     def between_members(self, mesh: MeshOnHost, family: int) -> bool:
         if family == 6:
@@ -62,6 +60,7 @@ class ForwardingPlan(Struct, frozen=True):
         return self._routes_by_command(4) and mesh.address is not None
 
     def _routes_by_command(self, family: int) -> bool:
+        """Whether `smeg-cli share` or `exit offer` makes this host a router, as opposed to its configuration file."""
         layout = self.layout
         is_offered = layout.is_exit or any(each.version == family for each in layout.own_subnets)
         return is_offered and self.is_filtered and any(family == 6 or mesh.address for mesh in layout.meshes)
@@ -71,10 +70,8 @@ class ForwardingPlan(Struct, frozen=True):
         layout = self.layout
         return bool(layout.configured_subnets) or (layout.advertises_default and not layout.is_exit)
 
-    # Interfaces outside the meshes.
-
     def outer_links(self, family: int) -> list[HostLink]:
-        """The interfaces on which replies to members can arrive."""
+        """The interfaces outside the meshes on which replies to members can arrive."""
         links = self.layout.facts.links
         return [each for each in links if family in (*each.default_routes, *(one.version for one in each.addresses))]
 
@@ -115,8 +112,6 @@ class ForwardingPlan(Struct, frozen=True):
         between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_is_global
         is_needed = bool(meshes) and (between or self._routes_by_config)
         return is_needed and self.layout.settings.forwarding is Mode.HOST
-
-    # Sysctls.
 
     def sysctls(self) -> Sysctls:
         wanted = dict([*self._rp_filter_sysctls(), *self._forwarding(4), *self._forwarding(6)])
@@ -160,8 +155,6 @@ class ForwardingPlan(Struct, frozen=True):
     def _is_strict(self, interface: str) -> bool:
         return max(int(self._baseline.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface)) == _STRICT
 
-    # Foreign firewalls.
-
     def openings(self) -> Iterator[Opening]:
         layout = self.layout
         only_shares = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
@@ -176,8 +169,8 @@ class ForwardingPlan(Struct, frozen=True):
                 yield Opening(
                     mesh.interface,
                     family,
-                    between,
-                    outward,
+                    between_members=between,
+                    beyond=outward,
                     behind=tuple(each for each in layout.initiating_subnets if outward and each.version == family),
                     routed=tuple(each for each in routed if each.version == family),
                     dns_port=DNS_PORT if serves_dns else 0,

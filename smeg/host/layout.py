@@ -22,16 +22,15 @@ _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16",
 NOT_INTERNET = tuple(map(ip_network, _NOT_INTERNET))
 """RFC 1918, RFC 3927, RFC 6598, RFC 4193, RFC 4291."""
 GLOBAL_FORWARDING = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
-"""The settings that turn on forwarding for all interfaces."""
 
 
 class Layout(Struct, frozen=True, dict=True):
-    """`has_kill_switch`: internet traffic has to use an exit node. `meshes` come from `without_clashes`."""
+    """Derives from a host's settings, meshes and kernel state (`facts`) which role each of its networks has."""
 
     settings: HostSettings
-    meshes: tuple[MeshOnHost, ...]
+    meshes: tuple[MeshOnHost, ...]  # As `without_clashes` returns them.
     facts: HostFacts
-    has_kill_switch: bool
+    has_kill_switch: bool  # Whether internet traffic has to use an exit node.
 
     # Using an exit node.
 
@@ -63,7 +62,8 @@ class Layout(Struct, frozen=True, dict=True):
         containers = _networks(link for link in self.facts.links if link.is_for_containers)
         is_router = self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1"
         lans = _networks(link for link in self.facts.links if is_router and self.is_gateway_for(link))
-        return [*self.exit_sources, *containers, *(each for each in lans if each.version == 6 and each.prefixlen >= 64)]
+        ipv6_lans = (each for each in lans if each.version == 6 and each.prefixlen >= 64)
+        return [*self.exit_sources, *containers, *ipv6_lans]
 
     def is_gateway_for(self, link: HostLink) -> bool:
         """Whether this host is the internet gateway of the machines on this link."""
@@ -84,7 +84,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @property
     def advertises_default(self) -> bool:
-        return DEFAULT in self.settings.routes.behind
+        return DEFAULT in self.settings.routes.behind  # The prefixes that this node originates.
 
     @cached_property
     def own_subnets(self) -> list[Network]:
@@ -180,7 +180,7 @@ class Layout(Struct, frozen=True, dict=True):
         return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The elements of the nftables address sets, by the names that the rules in `packet_path.py` use."""
+        """The elements of the nftables address sets, by their released names, which `packet_path.py` explains."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {
@@ -211,19 +211,24 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
     taken = [*facts.ipv4_routes, *addresses]
     result, clashes = [], {}
     for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
-        if mesh.address is not None and _contains_any(mesh.address.network, taken):
-            shadowed = [each for each in taken if each.prefixlen >= mesh.address.network.prefixlen]
-            clashes[mesh.interface] = ipv4_clash(mesh.address.network, shadowed)
-            mesh = replace(mesh, address=None)
         if mesh.address is None:
-            ipv6 = tuple(each for each in mesh.shared if each.version == 6)
-            mesh = replace(mesh, has_ipv4_exit=False, shared=ipv6, shares=(), device_network=None)
+            result.append(_without_ipv4(mesh))
+        elif _contains_any(network := mesh.address.network, taken):
+            shadowed = [each for each in taken if each.prefixlen >= network.prefixlen]
+            clashes[mesh.interface] = ipv4_clash(network, shadowed)
+            result.append(_without_ipv4(mesh))
         else:
             if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
-                mesh = replace(mesh, device_network=last_quarter(mesh.address.network) if mesh.routed_devices else None)
-            taken += [mesh.address.network] if mesh.address is not None else []
-        result.append(mesh)
+                # Only the devices' separate network clashes. Keep the devices that are inside the mesh's own network.
+                mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
+            taken.append(network)
+            result.append(mesh)
     return result, clashes
+
+
+def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
+    ipv6_subnets = tuple(each for each in mesh.shared if each.version == 6)
+    return replace(mesh, address=None, has_ipv4_exit=False, shared=ipv6_subnets, shares=(), device_network=None)
 
 
 def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:

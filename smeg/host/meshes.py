@@ -50,11 +50,11 @@ class _Mesh(Struct):
 
 
 class HostMeshes:
-    """`had_kill_switch`: the previous daemon left the kill switch on."""
+    """Tracks each mesh's interface, routes and devices, and decides whether the kill switch is on."""
 
     def __init__(self, settings: HostSettings, had_kill_switch: bool) -> None:
         self.settings = settings
-        self.has_kill_switch = had_kill_switch
+        self.has_kill_switch = had_kill_switch  # As the previous daemon left it.
         """Whether internet traffic has to use an exit node. `smeg-cli exit use` turns this on at once, even without an
         exit node. With `acceptDefaults`, the first known exit node turns it on, even one whose setup has failed."""
         self.last_exit = ""
@@ -62,7 +62,7 @@ class HostMeshes:
         self.interfaces: set[str] = set()
         """All mesh interfaces that this daemon has had, including those from before a key rotation."""
         self.gossip_ports = frozenset({DEFAULT_GOSSIP_PORT})
-        self.dns = m.ExitDnsServed(frozenset())
+        self.dns = m.ExitDnsServed(frozenset())  # The interfaces on which the daemon answers DNS queries.
         self._meshes: dict[str, _Mesh] = {}
         self._update_kill_switch()
 
@@ -81,8 +81,8 @@ class HostMeshes:
                 self.dns = message
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
-            case m.FactsChanged(_, facts):
-                mesh = self._mesh(message.mesh)
+            case m.FactsChanged(mesh_id, facts):
+                mesh = self._mesh(mesh_id)
                 mesh.members, mesh.annexes = facts.members, facts.annexes
             case m.MeshStarted():
                 self._mesh(message.mesh).name = message.name
@@ -112,6 +112,7 @@ class HostMeshes:
                 mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
             case m.DevicesServed():
                 mesh.devices = message.clients
+                # The devices that their other (primary or backup) peer serves now.
                 standby = (host_prefix(overlay_address(message.mesh, key)) for key in message.standby)
                 mesh.on_host = replace(mesh.on_host, standby=frozenset(standby))
                 mesh.on_host = _with_device_networks(mesh.on_host, mesh.devices, mesh.routes)
@@ -130,7 +131,7 @@ class HostMeshes:
 
     def on_host(self) -> tuple[MeshOnHost, ...]:
         """The meshes that have an interface."""
-        found = (_with_exit_version(mesh) for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
+        found = (_with_legacy_exit_flag(mesh) for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
         return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
 
     def tunnel_packets(self) -> TunnelPackets:
@@ -183,7 +184,8 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
         return []  # An endpoint is a host name, whose address is unknown here.
 
 
-def _with_exit_version(mesh: _Mesh) -> MeshOnHost:
+def _with_legacy_exit_flag(mesh: _Mesh) -> MeshOnHost:
+    """Set `has_legacy_exit` if an exit node in use is too old to route the IPv4 addresses of devices."""
     exits = (mesh.members[key] for key in mesh.exits if key in mesh.members)
     if mesh.on_host.exit_devices and any(each.record.protocol < Since.DEVICE_NUMBERS for each in exits):
         return replace(mesh.on_host, has_legacy_exit=True)
@@ -191,15 +193,15 @@ def _with_exit_version(mesh: _Mesh) -> MeshOnHost:
 
 
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
-    networks = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
+    subnets = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
     fallback_dns = host_prefix(ANY_DNS_SERVER[1])
     bridged = {_mesh_prefix_of(route.prefix) for route in routing.routes if route.overlay} - {mesh.overlay}
     return replace(
         mesh,
         address=routing.address,
         has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in routing.ipv4),
-        shared=(*routing.beyond, *collapsed(networks - {fallback_dns}, 6)),
-        has_dns_fallback=fallback_dns in networks,
+        shared=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # `beyond`: the shared IPv4 subnets.
+        has_dns_fallback=fallback_dns in subnets,
         bridged=tuple(sorted(bridged)),
         shares=routing.shares,
         forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),
@@ -210,7 +212,7 @@ def _with_device_networks(mesh: MeshOnHost, devices: Collection[Device], routing
     """Set the IPv4 networks of the devices (plain WireGuard clients, such as phones)."""
     if not devices:
         return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
-    has_legacy_config = any(client.details is None for client in devices)
+    has_legacy_config = any(device.details is None for device in devices)
     if has_legacy_config or mesh.address is None:
         mesh = replace(mesh, device_network=ipv4.exported_device_network(mesh.id))
     else:

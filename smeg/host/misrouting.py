@@ -1,6 +1,7 @@
 """Compares expected routes with kernel route lookups, and finds the foreign rule or route that causes a mismatch.
 
 Only a wrong lookup result is a problem. A rule is blamed only if it matches the packet and yields that result.
+`HostFacts` is a snapshot of the kernel's links, routes and policy routing rules; *foreign* means not smegmesh's.
 """
 
 from __future__ import annotations
@@ -55,14 +56,14 @@ def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) ->
         packet, routed = _route_of(expected, look_up)
         if _is_as_expected(expected, routed, facts):
             working.append(expected)
-        elif _is_set_up(expected, facts):
+        elif _has_own_route(expected, facts):
             found.append(_mismatch_problem(expected, packet, routed, facts))
     found += _source_problems(layout, working, look_up)
     by_hint: dict[str, Problem] = {}
     for problem in (*filter(None, found), *_tunnel_problems(facts, tunnels, look_up)):
         by_hint.setdefault(problem.hint, problem)
-    first = (MISROUTED.code, MISROUTED_BY_SOURCE.code)
-    return sorted(by_hint.values(), key=lambda problem: problem.code not in first)[:MAX_PROBLEMS]
+    shown_first = (MISROUTED.code, MISROUTED_BY_SOURCE.code)
+    return sorted(by_hint.values(), key=lambda problem: problem.code not in shown_first)[:MAX_PROBLEMS]
 
 
 def resolve_route(destination: Address, look_up: LookUp) -> tuple[Packet, RouteLookup]:
@@ -141,7 +142,8 @@ def _source_problem(culprit: _Culprit, result: str, samples: Sequence[ExpectedRo
     is_refused = route is None or route.kind != "unicast"
     is_forwarded = all(each.packet.iif and each.goal is not Goal.OWN_NETWORK for each in samples)
     kind = REFUSED_BY_SOURCE if is_refused and is_forwarded else MISROUTED_BY_SOURCE
-    if route is None or None in subjects or not route.is_default_like or route.table == MAIN_TABLE:
+    leads_to_other_uplink = route is not None and route.is_default_like and route.table != MAIN_TABLE
+    if not leads_to_other_uplink or any(each.network is None for each in samples):
         return _blame(kind, symptom, packet, culprit)
     # The rule may be needed, as for a second uplink. So suggest `throw` routes, which continue with the next rule.
     commands = (f"ip -{packet.destination.version} route add throw {each} table {rule.table}" for each in subjects)
@@ -157,7 +159,7 @@ def _is_as_expected(expected: ExpectedRoute, routed: RouteLookup, facts: HostFac
     return routed.interface in facts.mesh_indexes or (goal is Goal.EXIT and routed.interface == SINK_INTERFACE)
 
 
-def _is_set_up(expected: ExpectedRoute, facts: HostFacts) -> bool:
+def _has_own_route(expected: ExpectedRoute, facts: HostFacts) -> bool:
     """Whether smegmesh's own route for the packet exists. If not, the actor that owns it restores or reports it."""
     routes = (route for route in facts.routes if expected.packet.destination in route.prefix)
     if expected.goal is Goal.THIS_HOST:
@@ -176,17 +178,16 @@ def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | Non
 def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
     """A peer may have addresses only in a family that this host lacks, so a missing route to one peer is no fault."""
     lookups = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
-    others = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
-    blocked = {
-        name: found for name, found in others.items() if not any(_leaves_host(one, facts) for one in found.values())
-    }
+    remote = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
+    reachable = {name for name, found in remote.items() if any(_leaves_host(each, facts) for each in found.values())}
+    blocked = {name: found for name, found in remote.items() if name not in reachable}
     for name, found in blocked.items():
         for packet, routed in found.items():
             if (culprit := _find_culprit(packet, routed, facts)) or routed.interface:
                 symptom = f"WireGuard's packets for {name} at {packet.destination} {_describe_result(routed)}"
                 yield _blame(TUNNEL_MISROUTED, symptom, packet, culprit)
     has_uplink = any(route.is_default_like and route.kind == "unicast" and not route.is_own for route in facts.routes)
-    if others and blocked == others and not has_uplink:
+    if blocked and not reachable and not has_uplink:
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
 
@@ -204,6 +205,7 @@ def _matching_rules(packet: Packet, facts: HostFacts) -> list[ForeignRule]:
 
 
 def _find_culprit(packet: Packet, routed: RouteLookup, facts: HostFacts) -> _Culprit | None:
+    """The first foreign rule that matches the packet, and whose refusal or best route explains the lookup's result."""
     for rule in _matching_rules(packet, facts):
         if rule.refusal == routed.kind:
             return _Culprit(rule, None)
@@ -221,6 +223,7 @@ def _blame(kind: ProblemKind, symptom: str, packet: Packet, culprit: _Culprit | 
     if culprit is None or _is_default_route(culprit):
         return kind.problem(symptom, "unknown", ip=ip)
     rule, route = culprit.rule, culprit.route
+    # Blame the rule if it refuses the packet, or diverts it to a default route. Otherwise blame the route.
     if route is None or (route.is_default_like and not (route.table == MAIN_TABLE and rule.is_catch_all)):
         sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""
         to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""

@@ -20,7 +20,7 @@ MIDSTREAM = "tcp flags & (syn | rst) == 0"
 FAMILIES = {4: "ip", 6: "ip6"}
 _SET_REFERENCE = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
 _COUNTER = re.compile(r"counter name (\w+)")
-_UPDATED_SET = re.compile(r"update @(\w+([46])) ")
+_UPDATED_SET = re.compile(r"update @(\w+([46])) ")  # The name of every address set ends in its IP version.
 RECENT_SECONDS, MAX_RECENT = 3600, 2048
 """The lifetime of an address in a set that packets update, and the size of such a set."""
 Chains = Iterator[tuple[str, str, list[str]]]
@@ -33,7 +33,6 @@ def table_name(interface: str) -> str:
 
 
 def only(family: int) -> str:
-    """The match that limits a rule to one IP version."""
     return f"meta nfproto ipv{family}"
 
 
@@ -54,12 +53,11 @@ def base_chain(name: str, hook: str, rules: Iterable[str]) -> str:
 
 
 def table_body(wanted: Filter) -> str:
-    """The text between the braces of a table."""
     return "".join(_large_set(name, elements) for name, elements in wanted.sets.items()) + wanted.chains
 
 
 def changed_elements(table: str, before: Filter, after: Filter) -> str:
-    """An `nft` script that changes only the set elements that differ. Empty if the chains differ, too."""
+    """An `nft` script that updates set elements in place. If it is empty, the caller has to load the whole table."""
     if before.chains != after.chains:
         return ""
     return "".join(
@@ -97,27 +95,31 @@ class DualStackTable:
         self._networks = networks
         self._interfaces = interfaces
         self._sets: dict[str, str] = {}
+        self._dynamic: dict[str, str] = {}  # The IP version of each dynamic set.
+        self._counters: list[str] = []
         self._chains: list[str] = []
 
     def add_chain(self, name: str, hook: str, rules: Iterable[str]) -> None:
         """With an empty `hook`, this is a regular chain: a jump target only."""
         if expanded := [each for rule in rules if rule for each in self._for_each_family(rule)]:
             self._chains.append(base_chain(name, hook, expanded) if hook else chain(name, expanded))
+        for rule in expanded:
+            self._dynamic.update(_UPDATED_SET.findall(rule))
+            self._counters += _COUNTER.findall(rule)
 
     def text(self) -> str:
-        chains = "".join(self._chains)
-        counters = (f"  counter {name} {{ }}\n" for name in dict.fromkeys(_COUNTER.findall(chains)))
+        counters = (f"  counter {name} {{ }}\n" for name in dict.fromkeys(self._counters))
         limits = f"size {MAX_RECENT}; flags dynamic, timeout; timeout {RECENT_SECONDS}s;"
-        updated = dict(_UPDATED_SET.findall(chains))
-        recent = (f"  set {name} {{ type ipv{family}_addr; {limits} }}\n" for name, family in updated.items())
-        return "".join([*self._sets.values(), *recent, *counters, chains])
+        dynamic = (f"  set {name} {{ type ipv{family}_addr; {limits} }}\n" for name, family in self._dynamic.items())
+        return "".join([*self._sets.values(), *dynamic, *counters, *self._chains])
 
     def _for_each_family(self, rule: str) -> Iterator[str]:
         references = _SET_REFERENCE.findall(rule)
         if not references:
             yield rule
             return
-        for family in [each for each in FAMILIES if rule.startswith(only(each))] or FAMILIES:
+        limited_to = [each for each in FAMILIES if rule.startswith(only(each))]
+        for family in limited_to or FAMILIES:
             if all(negated or self._elements(name, family) for _, negated, name in references):
                 yield self._for_family(rule.removeprefix(f"{only(family)} "), family)
 

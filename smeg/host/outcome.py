@@ -66,12 +66,12 @@ class ApplyResult(Struct, frozen=True):
 
 
 class Outcome(Struct, frozen=True, dict=True):
-    """`dns_problem`: why the daemon cannot answer the DNS queries of devices or of this exit node's users."""
+    """Derives problems, and the reports for other actors, from a plan and the result of applying it."""
 
     layout: Layout
     plan: HostPlan
     applied: ApplyResult
-    dns_problem: Problem | None = None
+    dns_problem: Problem | None = None  # Why the daemon cannot answer the queries of devices or exit node users.
 
     @cached_property
     def problems(self) -> list[Problem]:
@@ -138,13 +138,12 @@ class Outcome(Struct, frozen=True, dict=True):
         if not outward and not forwarding.between_members(mesh, family):
             return None
         outer = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.enabled_interfaces(4)
-        if all(forwards(self.applied.sysctls, name, family) for name in (mesh.interface, *(outer if outward else ()))):
+        interfaces = [mesh.interface, *outer] if outward else [mesh.interface]
+        if all(forwards(self.applied.sysctls, name, family) for name in interfaces):
             return None
         between = "its networks and the mesh" if outward else f"members that reach each other through {mesh.interface}"
         message = f"this host does not forward IPv{family} packets between {between}"
         return NO_FORWARDING.problem(message, "ipv4" if family == 4 else DEFAULT_REMEDY)
-
-    # Devices.
 
     @cached_property
     def for_devices(self) -> list[m.DeviceServices]:
@@ -157,8 +156,6 @@ class Outcome(Struct, frozen=True, dict=True):
     @cached_property
     def devices_blocked(self) -> Problem | None:
         return blocked_problem(self.layout)
-
-    # Offers.
 
     @cached_property
     def ipv4_routed(self) -> m.Ipv4Routed:
@@ -186,30 +183,29 @@ class Outcome(Struct, frozen=True, dict=True):
         """Each offer with its problem, if any. Skips offers that wait for the mesh's IPv4 address or the DNS server."""
         layout, error = self.layout, self.applied.table_error
         nat_problem = _nat_problem(error) if error else None
-        ipv6_fault = self._forwarding_fault(mesh, 6)
-        ipv4_fault = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_fault(mesh, 4)
-        for network in layout.settings.routes.behind - {DEFAULT}:
-            yield network, (nat_problem if network in layout.own_subnets else None) or ipv6_fault
+        ipv6_problem = self._any_forwarding_problem(mesh, 6)
+        ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._any_forwarding_problem(mesh, 4)
+        for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets that this node originates.
+            yield network, (nat_problem if network in layout.own_subnets else None) or ipv6_problem
         published = {share.network for share in mesh.shares}
         for share in layout.settings.shared.ipv4:
-            if ipv4_fault is not None or share.network in published:
-                yield mapped(share.network), ipv4_fault
+            if ipv4_problem is not None or share.network in published:
+                yield mapped(share.network), ipv4_problem
         if layout.is_exit:
             has_ipv6 = layout.has_kill_switch or any(6 in link.default_routes for link in layout.facts.links)
-            fault = ipv4_fault or (ipv6_fault if has_ipv6 else None) or (None if mesh.answers_dns else self.dns_problem)
-            if fault is not None or (mesh.address is not None and mesh.answers_dns):
-                yield DEFAULT, fault
+            dns_problem = None if mesh.answers_dns else self.dns_problem
+            problem = ipv4_problem or (ipv6_problem if has_ipv6 else None) or dns_problem
+            if problem is not None or (mesh.address is not None and mesh.answers_dns):
+                yield DEFAULT, problem
         elif layout.advertises_default:
-            yield DEFAULT, ipv6_fault
+            yield DEFAULT, ipv6_problem
 
-    def _forwarding_fault(self, mesh: MeshOnHost, family: int) -> Problem | None:
+    def _any_forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         """Why forwarding fails. A firewall that smegmesh does not manage is ignored, as its rules may be misread."""
         if family == 4 and self.applied.routing_problems:
             return self.applied.routing_problems[0]
         blocked = self.applied.blocked_openings.items() if self.layout.settings.opens_firewalls else ()
-        own = (
-            problem for opening, problem in blocked if (opening.interface, opening.family) == (mesh.interface, family)
-        )
+        own = (problem for each, problem in blocked if each.interface == mesh.interface and each.family == family)
         return self._forwarding_problem(mesh, family) or next(own, None)
 
 

@@ -4,20 +4,21 @@
 |---|---|---|
 | 1. guard | `_guard_addresses`: outsiders do not reach the mesh addresses. | |
 | 2. remember | `_remember_requests`: replies will leave by the request's interface. | |
-| 3. translate | `mapped_subnets.py`; `_redirect_queries` and `_redirect_containers` for DNS | the same, after step 4 |
+| 3. translate | `mapped_subnets.py`; the `_redirect_` functions for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: what may be forwarded. Then `rules_filter.py`: each mesh's access rules. | the same |
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 
-`layout.py` defines the sets. `@near`: local destinations, which bypass the exit node. `@offered`: the subnets that this
-host routes for members; `@invited`: those of them that may initiate connections. `@shared`: other members' subnets.
-`@opened`: interfaces on which only smegmesh enabled forwarding. `@inside`: LANs for which this host is the gateway.
-`@own`: this host's mesh addresses. `@local`: its links. `@devices`: plain WireGuard clients, such as phones.
-
-`forwarding.py` has the sysctls, `plan.py` the IPv4 routes, and `smeg/edges/wireguard/routes.py` the IPv6 routes.
-`smeg/edges/wireguard/relay_offload.py` relays encrypted packets for other members before step 1.
+| Set (`layout.py`) | Contents |
+|---|---|
+| `@own`; `@meshes`; `@local` | this host's mesh addresses; the meshes' networks; its directly connected networks |
+| `@near`; `@private` | local destinations, which bypass the exit node; local sources, which use it |
+| `@shared`; `@offered` | other members' subnets; the subnets for which this host is the subnet router |
+| `@invited`; `@translated` | those of `@offered` that may initiate connections; those reached with source NAT |
+| `@opened`; `@inside` | interfaces on which only smegmesh enabled forwarding; LANs whose gateway is this host |
+| `@devices`; `@foreign_devices` | plain WireGuard clients, such as phones; those that use this host as a backup exit |
 
 | Mark | On a packet | On a connection |
 |---|---|---|
@@ -63,7 +64,6 @@ _GO_DIRECT = f"meta mark set {_DIRECT} accept"
 _STAY_DIRECT = f"ct mark set {_DIRECT} {_GO_DIRECT}"
 _FROM_MESH, _TO_MESH = f"iifname {MESHES}", f"oifname {MESHES}"
 _FROM_OUTSIDE = f'iifname != {MESHES} iifname != "lo"'
-_NOT_LOOPBACK = 'oifname != "lo"'
 _REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _QUERY = f"{_TCP_OR_UDP} th dport 53"
@@ -75,7 +75,6 @@ _CLAMP_MSS = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
 
 
 def packet_path(layout: Layout) -> str:
-    """The contents of the table."""
     forwarding = ForwardingPlan(layout, is_filtered=True)
     containers = [link.name for link in layout.facts.links if link.is_for_containers]
     interfaces = {
@@ -85,13 +84,14 @@ def packet_path(layout: Layout) -> str:
     }
     table = DualStackTable(layout.networks(), interfaces)
     steps = (
-        _guard_addresses, _remember_requests, mapped_subnet_chains, _redirect_queries, _redirect_containers,
-        _mark_arriving, _mark_own, _filter, _translate_sources, _kill_switch, loop_chains, _count_traffic,
+        _guard_addresses, _remember_requests, mapped_subnet_chains, _redirect_queries, _redirect_to_exit_dns,
+        _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter, _translate_sources, _kill_switch,
+        loop_chains, _count_traffic,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
             table.add_chain(name, hook, rules)
-        elif layout.exit_families and any(rules):
+        elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node.
             table.add_chain(name, hook, [f"{only(4)} accept", *rules])
     return table.text()
 
@@ -138,14 +138,14 @@ def _remember_requests(layout: Layout) -> Chains:
         f"{_FROM_MESH} {_QUERY} {_REQUEST} fib daddr type local {_GO_DIRECT}",
         f"{_FROM_MESH} accept",
         'iifname "lo" accept',
-        *(f"{_REQUEST} ct state new,established {one} {each} {_STAY_DIRECT}" for each in direct for one in starts),
+        *(f"{_REQUEST} ct state new,established {start} {each} {_STAY_DIRECT}" for each in direct for start in starts),
         *(f"{each} {_GO_DIRECT}" for each in direct),
     ]
     yield "exit_requests", "filter hook prerouting priority mangle", rules
 
 
 def _redirect_queries(layout: Layout) -> Chains:
-    """Redirect the DNS queries of devices and exit users to the daemon, and this host's to its exit node."""
+    """Redirect the DNS queries of devices and exit users to the daemon."""
     to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}"
     rules = [f"{only(6)} saddr @devices daddr @own {to_daemon}"]
     if layout.is_exit:
@@ -161,16 +161,20 @@ def _redirect_queries(layout: Layout) -> Chains:
         ]
         rules.append(f"daddr != @meshes daddr != @offered {to_daemon}")
     yield "queries", "nat hook prerouting priority dstnat - 10", rules
-    arriving, own = "nat hook prerouting priority dstnat + 10", "nat hook output priority -90"
+
+
+def _redirect_to_exit_dns(layout: Layout) -> Chains:
     # If the address of a local DNS server is also in a shared subnet, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
     if any(mesh.has_dns_fallback for mesh in layout.meshes):
         servers.append("daddr != @meshes daddr != @shared" + ("" if layout.sends_dns_to_exit else " daddr != @near"))
     queries = [f"{each} daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}" for each in servers]
-    chains = ("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _NOT_LOOPBACK)
-    for name, hook, which in chains:
+    for name, hook, interfaces in (
+        ("exit_arriving_queries", "nat hook prerouting priority dstnat + 10", _FROM_OUTSIDE),
+        ("exit_own_queries", "nat hook output priority -90", 'oifname != "lo"'),
+    ):
         yield name, hook, [
-            f"{only(each.version)} {query} {which} dnat {FAMILIES[each.version]} to {each}"
+            f"{only(each.version)} {query} {interfaces} dnat {FAMILIES[each.version]} to {each}"
             for query in queries for each in ANY_DNS_SERVER
         ]  # fmt: skip
 
@@ -236,8 +240,8 @@ def _mark_own(layout: Layout) -> Chains:
     yield "exit_serving", "", [f"{_REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
 
 
-def _filter(layout: Layout) -> Chains:
-    """Decide what may be forwarded. The first chain marks the packets that were routed towards the exit node."""
+def _filter_for_exit(layout: Layout) -> Chains:
+    """Mark the forwarded packets that were routed towards the exit node, and reject those that cannot use it."""
     rules = [
         f"{_FROM_MESH} oifname != {MESHES} {_REPLY} {_GO_DIRECT}",
         f"{_FROM_MESH} oifname != {MESHES} ct status dnat {_GO_DIRECT}",
@@ -261,6 +265,8 @@ def _filter(layout: Layout) -> Chains:
     yield "exit_refusing_own", "filter hook output priority filter - 20", rules
     yield "exit_refusing_forwarded", "filter hook forward priority filter - 20", rules
 
+
+def _filter(layout: Layout) -> Chains:
     if layout.is_exit or layout.devices:
         asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_PORT} {_REQUEST} ct status & dnat == 0"
         yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
@@ -294,7 +300,7 @@ def _filter(layout: Layout) -> Chains:
         "iifname @opened saddr != @offered drop",
     ]
     if layout.is_exit:
-        # The users of an exit accept packets with any source address from it.
+        # The users of an exit node accept packets with any source address from it.
         rules += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {_REQUEST} drop"]
     yield "into_meshes", "", rules
 
@@ -357,9 +363,8 @@ def _skip_device_nat(mesh: MeshOnHost) -> str:
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
     """Masquerade devices only towards nodes of release 1.2, and clients from `export --static` always."""
     within_mesh = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
-    routed_devices, needs_nat = (
-        ", ".join(map(str, collapsed(each, 4))) for each in (mesh.routed_devices, mesh.needs_nat)
-    )
+    routed_devices = ", ".join(map(str, collapsed(mesh.routed_devices, 4)))
+    needs_nat = ", ".join(map(str, collapsed(mesh.needs_nat, 4)))
     if routed_devices and needs_nat:
         yield f"ip saddr {{ {routed_devices} }} ip daddr {{ {needs_nat} }} {within_mesh} masquerade"
     if routed_devices:

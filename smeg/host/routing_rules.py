@@ -8,6 +8,9 @@
 | 21244 | `_device_rules` | on a host with devices (phones) and several meshes |
 | 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
+`UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. Its name refers only to `DIRECT_MARK`, which skips
+it.
+
 While the exit node is gone, the default route leads to the interface `smeg_dead_end`. An "unreachable" route would also
 cut off incoming ssh sessions, because the kernel looks for a route before nftables can mark a packet as a reply.
 """
@@ -39,9 +42,9 @@ from smeg.replacing import replace
 
 EXIT_RULES = range(79, 90)
 """The priorities of the rules that exist while an exit node is used."""
-_LOCAL, _MARKED, _EXEMPT, _DNS, _LAN, _INTERNET, _BOUND_DNS, _REFUSED = EXIT_RULES[:8]
+_LOCAL, _MARKED, _EXEMPT, _DESPITE_LAN, _LAN, _INTERNET, _BOUND_DNS, _REFUSED = EXIT_RULES[:8]
 _END = EXIT_RULES[-1]
-_SHADOWED, _OWN_ROUTES, _SHARED = range(21240, 21243)
+_NEVER_SHARED, _OWN_ROUTES, _SHARED = range(21240, 21243)
 PREEMPTING_PRIORITIES = 3
 """How many priorities `_preempting_rules` needs before the foreign rule."""
 _DEVICES = 21244
@@ -100,12 +103,11 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
         yield replace(exempt, destination=str(network), destination_port=53)
 
     if layout.sends_dns_to_exit:
-        yield RoutingRule(_DNS, UNMARKED_TABLE, destination_port=53)
+        yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination_port=53)
     for network in collapsed(layout.public_links, family) if family == 4 else ():
         # A strict `rp_filter` checks ARP requests, too. No rule can name ARP, so the other protocols are named.
-        yield from (
-            RoutingRule(_DNS, UNMARKED_TABLE, destination=str(network), protocol=each) for each in (TCP, UDP, _ICMP)
-        )
+        for protocol in (TCP, UDP, _ICMP):
+            yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination=str(network), protocol=protocol)
         yield RoutingRule(_LAN, goto=_END, destination=str(network))
     yield from (RoutingRule(_LAN, goto=_END, destination=str(each)) for each in collapsed(layout.exit_exempt, family))
 
@@ -121,7 +123,7 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
 def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
     """Route a device's packets over the same bridges as packets from this host's own address in that mesh. Other meshes
     accept them only on that route, even if this host is a member there (`smeg/routing/core.py`). Packets that arrive
-    through the device's other peer have already chosen this host as their bridge."""
+    through the device's other peer (`standby`) have already chosen this host as their bridge."""
     for mesh in layout.meshes if len(layout.meshes) > 1 else ():
         if index := layout.facts.mesh_indexes.get(mesh.interface):
             addresses = (str(each) for each in mesh.devices if each.version == 6 and each not in mesh.standby)
@@ -136,11 +138,11 @@ def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     tunnel's endpoint may lie in such a subnet."""
     if not collapsed(layout.remote_subnets, family):
         return
-    for server in collapsed(layout.shadowed_servers, family):
-        yield RoutingRule(_SHADOWED, MAIN_TABLE, destination=str(server))
+    for server in collapsed(layout.shadowed_servers, family):  # The host's own gateways and DNS servers.
+        yield RoutingRule(_NEVER_SHARED, MAIN_TABLE, destination=str(server))
     selectors = [RoutingRule(0, mark=SHARED_MARK)]
     if family == 4:
-        yield RoutingRule(_SHADOWED, MAIN_TABLE, tos=_GOSSIP_CLASS)
+        yield RoutingRule(_NEVER_SHARED, MAIN_TABLE, tos=_GOSSIP_CLASS)
         # A socket that has chosen no source address yet looks up its route with 0.0.0.0.
         sources = ["0.0.0.0", *(mesh.address.ip for mesh in layout.meshes if mesh.address is not None)]
         selectors += [RoutingRule(0, source=f"{source}/32", mark=0) for source in sources]
@@ -157,18 +159,22 @@ def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     vpn_priority = layout.facts.preempted_priority.get(family)
     if vpn_priority is None:
         return
-    first = min(vpn_priority - PREEMPTING_PRIORITIES, _SHADOWED)
     meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.remote_subnets, family)
-    # The rules of `ipv6_rules.py` choose among bridges, so they must still apply first if they precede the VPN's rule.
-    to_main = first + 1 if vpn_priority <= INTERFACE_RULES.stop else vpn_priority - 1
-    yield from (RoutingRule(to_main, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
     if vpn_priority > INTERFACE_RULES.stop:
+        # All of smegmesh's rules precede the VPN's already. Only the meshes' routes in the main table come too late.
+        yield from (RoutingRule(vpn_priority - 1, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
         return
-    rules = [rule for rule in _shared_subnet_rules(layout, family) if rule.priority != _AFTER_MAIN]
+    # Copy the three priorities of `_shared_subnet_rules` to three before the VPN's rule, in the same order.
+    first = min(vpn_priority - PREEMPTING_PRIORITIES, _NEVER_SHARED)
+    second = first + 1
+    copied_priority = {_NEVER_SHARED: first, _OWN_ROUTES: second, _SHARED: second + 1}
+    rules = [rule for rule in _shared_subnet_rules(layout, family) if rule.priority in copied_priority]
+    yield from (RoutingRule(second, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
     if family == 6:
+        # These rules choose among bridges, so they must still precede the main table.
         yield from (replace(rule, priority=first) for rule in (*_device_rules(layout), *own_address_rules(layout)))
-        yield from (RoutingRule(to_main, OVERLAY_TABLE, destination=str(each)) for each in meshes if shared)
+        yield from (RoutingRule(second, OVERLAY_TABLE, destination=str(each)) for each in meshes if shared)
         rules += [replace(rule, mark=0) for rule in rules if rule.mark == SHARED_MARK]
-        rules.append(RoutingRule(_SHADOWED, MAIN_TABLE, tos=_GOSSIP_CLASS))
+        rules.append(RoutingRule(_NEVER_SHARED, MAIN_TABLE, tos=_GOSSIP_CLASS))
     for rule, network in product(rules, shared):
-        yield replace(rule, priority=first + rule.priority - _SHADOWED, destination=rule.destination or str(network))
+        yield replace(rule, priority=copied_priority[rule.priority], destination=rule.destination or str(network))

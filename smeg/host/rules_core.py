@@ -53,12 +53,22 @@ class _Enforcement(NamedTuple):
     """What applies instead, if the rules could not be loaded."""
 
 
+class _TableInputs(NamedTuple):
+    interface: str
+    former_interface: str
+    version: int
+    targets: Targets | None  # None if the mesh has no rules, which allows everything.
+    gossip_port: int
+    networks: tuple[Network, ...]
+    senders: Senders
+
+
 class _Mesh(Struct):
     """The table of one mesh, and everything that it is computed from."""
 
     id: str
     entities: KnownEntities
-    facts: MeshFacts
+    facts: MeshFacts  # The members, annexes and settings that follow from the mesh's documents.
     started: bool = False
     has_facts: bool = False
     interface: str | None = None
@@ -72,7 +82,7 @@ class _Mesh(Struct):
     targets: Targets = ()
     senders: Senders = field(default_factory=Senders)
     networks: tuple[Network, ...] = ()
-    last_sent: tuple[str, int, Targets | None, tuple[int, str, tuple[Network, ...], Senders]] | None = None
+    last_sent: _TableInputs | None = None
     """The inputs of the last `FilterWanted`, to skip an unchanged table."""
     loading: tuple[int, float] | None = None
     """The sequence number and the time of the `FilterWanted` that awaits its `FilterLoaded`."""
@@ -85,8 +95,10 @@ class _Mesh(Struct):
         before, self.facts, self.has_facts = self.facts, facts, True
         if facts.settings is not before.settings:
             self.is_outdated, self.paused_until = True, 0.0
-        is_same = facts.members is before.members and before.is_valid_at(facts.wall)
-        self.is_outdated = self.is_outdated or not is_same or not differ_only_in_reports(before.annexes, facts.annexes)
+        same_members = facts.members is before.members and before.is_valid_at(facts.wall)
+        self.is_outdated = (
+            self.is_outdated or not same_members or not differ_only_in_reports(before.annexes, facts.annexes)
+        )
 
     @property
     def knows_rules(self) -> bool:
@@ -94,13 +106,10 @@ class _Mesh(Struct):
         return (self.started and self.has_facts) or len(self.facts.members) > 1
 
     @property
-    def rules(self) -> tuple[int, SignedRules]:
-        """The rules to enforce, and their version. That is 0 if the mesh has none, or this node has lost them."""
-        if self.facts.settings.are_rules_lost:
-            return 0, SignedRules("")
-        setting = self.facts.settings.rules.setting
-        signed = rules_of(setting)
-        return setting.version if setting is not None and signed.text is not None else 0, signed
+    def rules(self) -> SignedRules:
+        """The rules to enforce. Lost rules count as empty, which denies everything."""
+        settings = self.facts.settings
+        return SignedRules("") if settings.are_rules_lost else rules_of(settings.rules.setting)
 
 
 class Rules(Scheduled):
@@ -164,7 +173,7 @@ class Rules(Scheduled):
         is_new = mesh.interface != interface
         mesh.interface = interface
         mesh.paused_until = 0.0
-        if not is_new or (mesh.knows_rules and mesh.rules[1].text is None):
+        if not is_new or (mesh.knows_rules and mesh.rules.text is None):
             return []
         if self._dry_run is None:
             return [m.FilterWanted(mesh.id, interface, None, former_interface=mesh.former_interface)]
@@ -173,7 +182,9 @@ class Rules(Scheduled):
 
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
         mesh.is_outdated = False
-        version, signed = mesh.rules
+        signed, settings = mesh.rules, mesh.facts.settings
+        setting = None if settings.are_rules_lost or signed.text is None else settings.rules.setting
+        version = setting.version if setting is not None else 0
         allowed = self._update_targets(mesh, signed) if signed.text is not None else None
         ended = self._stopwatch()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
@@ -182,17 +193,21 @@ class Rules(Scheduled):
             self._record_loaded(mesh, m.FilterLoaded(mesh.id, 0, version), now)
             return
         former = mesh.former_interface
-        arguments = self._gossip_port, former, mesh.networks, mesh.senders
-        if mesh.last_sent != (interface, version, allowed, arguments):
-            number = next(self._sequence_numbers)
-            mesh.last_sent, mesh.loading = (interface, version, allowed, arguments), (number, now)
-            wanted = open_filter(interface, former) if allowed is None else rules_filter(interface, allowed, *arguments)
-            yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
+        inputs = _TableInputs(interface, former, version, allowed, self._gossip_port, mesh.networks, mesh.senders)
+        if inputs == mesh.last_sent:
+            return
+        if allowed is None:
+            wanted = open_filter(interface, former)
+        else:
+            wanted = rules_filter(interface, allowed, self._gossip_port, former, mesh.networks, mesh.senders)
+        number = next(self._sequence_numbers)
+        mesh.last_sent, mesh.loading = inputs, (number, now)
+        yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
 
     def _record_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
         number, sent_at = mesh.loading or (None, now)
         if number == loaded.number:
-            if mesh.paused_until:
+            if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
                 mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - sent_at)
             mesh.loading = None
         mesh.enforced = _Enforcement(loaded.version, loaded.error, loaded.fallback)

@@ -28,8 +28,7 @@ from smeg.rules.senders import Senders
 from smeg.rules.services import ICMP, Service
 from smeg.rules.targets import Sources, Target
 
-_BRANCHES = 6
-"""The fan-out of the search tree."""
+_TREE_FAN_OUT = 6
 _NO_SENDERS = Senders()
 _REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _UNTRACKED = "meta l4proto tcp ct state untracked accept"
@@ -100,10 +99,6 @@ def rules_filter(
     mesh = _names([interface, former_interface])
     by_source = _ChainBuilder("from", "ct original {family} saddr", "ct original proto-dst")
     chains = [chain(f"to{at}", [*by_source.allowing(each), "goto refused"]) for at, each in enumerate(targets)]
-    # A shared subnet may cover members and other sites. A connection into the mesh is not for that subnet.
-    into_mesh = [f"oifname {mesh} {_REQUEST} return", f"iifname {mesh} {_REPLY} return"]
-    to_subnets = _dispatch_rules(targets, is_subnet=True)
-    dispatch = [*_dispatch_rules(targets, is_subnet=False), *(into_mesh if to_subnets else ()), *to_subnets]
     own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
     internet = f"to{len(targets) - 1}"
     own_addresses = [network for target in targets if target.is_self for network in target.networks]
@@ -136,20 +131,9 @@ def rules_filter(
         *(
             f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
             for family, addresses in _sets(own_addresses)
-            for same, sources in _sets(subnets)
-            if same == family
+            for source_family, sources in _sets(subnets)
+            if source_family == family
         ),
-    ]
-    output_rules = [
-        f"oifname != {MESHES} accept",
-        # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
-        f"meta mark {DIRECT_MARK:#x} accept",
-        _UNTRACKED,
-        *(f"oifname != {mesh} {_REPLY} {each} goto this_host" for each in to_this_mesh),
-        f"oifname != {mesh} accept",
-        *(f"{_REQUEST} ct state != related {each}" for each in from_this_host),
-        f"{_REQUEST} accept",
-        "goto this_host",
     ]
     not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
     forward_rules = [
@@ -175,23 +159,40 @@ def rules_filter(
         *by_source.chains,
         *by_destination.chains,
         *chains,
-        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *dispatch]),
+        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *_dispatch(mesh, targets)]),
         chain("this_host", to_this_host),
         _filter_chain("arriving", "input", input_rules),
-        _filter_chain("answering", "output", output_rules),
+        _filter_chain("answering", "output", _output_rules(mesh, to_this_mesh, from_this_host)),
         _filter_chain("passing", "forward", forward_rules),
     ]
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
 
 
-def _dispatch_rules(targets: Sequence[Target], is_subnet: bool) -> list[str]:
-    """The rules that dispatch to the chain of each shared subnet (`is_subnet`), or of each other target."""
+def _output_rules(mesh: str, to_this_mesh: Iterable[str], from_this_host: Iterable[str]) -> list[str]:
+    """The rules for this host's own packets: replies to members, and the connections that it opens."""
     return [
-        f"ct original {FAMILIES[network.version]} daddr {network} goto to{at}"
-        for at, target in enumerate(targets)
-        if target.is_subnet == is_subnet
-        for network in target.networks
+        f"oifname != {MESHES} accept",
+        # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
+        f"meta mark {DIRECT_MARK:#x} accept",
+        _UNTRACKED,
+        *(f"oifname != {mesh} {_REPLY} {each} goto this_host" for each in to_this_mesh),
+        f"oifname != {mesh} accept",
+        *(f"{_REQUEST} ct state != related {each}" for each in from_this_host),
+        f"{_REQUEST} accept",
+        "goto this_host",
     ]
+
+
+def _dispatch(mesh: str, targets: Sequence[Target]) -> list[str]:
+    """The rules that lead from a connection's destination to the chain of its target. Shared subnets come last."""
+    to_others: list[str] = []
+    to_subnets: list[str] = []
+    for at, target in enumerate(targets):
+        rules = to_subnets if target.is_subnet else to_others
+        rules += (f"ct original {FAMILIES[each.version]} daddr {each} goto to{at}" for each in target.networks)
+    # A shared subnet may cover members and remote subnets. A connection into the mesh is not for that subnet.
+    into_mesh = [f"oifname {mesh} {_REQUEST} return", f"iifname {mesh} {_REPLY} return"]
+    return [*to_others, *into_mesh, *to_subnets] if to_subnets else to_others
 
 
 def _names(interfaces: Iterable[str]) -> str:
@@ -219,7 +220,6 @@ class _ChainBuilder:
         self._names: dict[Sources, str] = {}
 
     def allowing(self, target: Target) -> Iterator[str]:
-        """The rules that accept packets to a target."""
         if target.everything:
             yield self._jump(target.everything)
         if ICMP in target.services:
@@ -236,14 +236,13 @@ class _ChainBuilder:
         match = f"meta l4proto {span.protocol} {self._port} {span.ports}"
         if len(services) == 1:
             return f"{match} {self._jump(sources)}"
-        step = ceil(len(services) / _BRANCHES)
+        step = ceil(len(services) / _TREE_FAN_OUT)
         rules = [self._search_tree(services[start : start + step]) for start in range(0, len(services), step)]
         name = f"{self._prefix}ports{len(self.chains)}"
         self.chains.append(chain(name, rules))
         return f"{match} jump {name}"
 
     def _jump(self, sources: Sources) -> str:
-        """The verdict that jumps to the chain for these sources."""
         if sources not in self._names:
             name = self._names[sources] = f"{self._prefix}{len(self._names)}"
             self.chains.append(chain(name, self._accepting(name, sources)))
@@ -252,16 +251,16 @@ class _ChainBuilder:
     def _accepting(self, name: str, sources: Sources) -> Iterator[str]:
         """Single addresses are in hash sets. Networks have rules of their own."""
         for version, family in FAMILIES.items():
-            own = [each for each in sources if each.version == version]
-            matches = sorted(str(each) for each in own if each.prefixlen < each.max_prefixlen)
-            if hosts := frozenset(_address(each) for each in own if each.prefixlen == each.max_prefixlen):
+            networks = [each for each in sources if each.version == version]
+            matches = sorted(str(each) for each in networks if each.prefixlen < each.max_prefixlen)
+            if hosts := frozenset(_address(each) for each in networks if each.prefixlen == each.max_prefixlen):
                 self.sets[f"{name}v{version}"] = hosts
                 matches.append(f"@{name}v{version}")
             yield from (f"{self._address.format(family=family)} {match} accept" for match in matches)
 
 
 def _address(host: Network) -> str:
-    """`str` takes ten times as long, because it shortens an IPv6 address."""
+    """Format a host address. `str` takes ten times as long, because it shortens an IPv6 address."""
     if host.version == 4:
         return ".".join(map(str, host.network_address.packed))
     return host.network_address.packed.hex(":", 2)

@@ -2,7 +2,7 @@
 
 `handle` stores the latest inputs of each mesh in its `RoutedMesh`. Then `act` takes these steps:
 
-1. `_verify_advertisements` verifies the advertisements in the members' annexes, and passes the valid ones to the
+1. `_update_mesh` verifies the advertisements in the members' annexes, and passes the valid ones to the
    `PathVector`. A dead member's advertisements are dropped, so the failure of a bridge acts as a withdrawal.
 2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops.
 3. `_update_offers` withholds this node's *offers* (its subnets and exit node service) that do not work.
@@ -53,7 +53,7 @@ EXPIRY_CHECK_INTERVAL = 60.0
 
 
 class RoutingTable(Scheduled):
-    """`wall` returns seconds since 1970."""
+    """The routing state of all meshes of the node `own`. The clock `wall` returns seconds since 1970."""
 
     def __init__(
         self, own: NodeKey, policy: RoutePolicy, wall: Callable[[], int], verifier: Verifier | None = None
@@ -77,15 +77,8 @@ class RoutingTable(Scheduled):
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
-            case m.FactsChanged(mesh, facts, members=members):
-                routed = self._mark_changed(mesh)
-                routed.facts, routed.received.members, routed.received.annexes = facts, facts.members, facts.annexes
-                routed.ipv4.initial_sync, routed.ipv4.taken_numbers = members.initial_sync, members.taken_numbers
-                routed.ipv4.configured.nodes = members
-                if facts.annexes and not routed.has_restored_distances:
-                    routed.has_restored_distances = True
-                    routed.offers.inherit(facts.annexes.get(self._own, {}))
-                    self._restore_distances(facts.annexes.get(self._own, {}), now)
+            case m.FactsChanged():
+                self._set_documents(self._mark_changed(message.mesh), message, now)
             case m.LivenessChanged():
                 routed = self._mark_changed(message.mesh)
                 routed.unusable.set_liveness(message)
@@ -131,7 +124,7 @@ class RoutingTable(Scheduled):
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        self._verify_changed_meshes(schedule.now)
+        self._update_changed_meshes(schedule.now)
         self._changed_meshes = self._poll_timers(schedule)
         self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
@@ -140,13 +133,24 @@ class RoutingTable(Scheduled):
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
             routed.update_dns_fallback()
-        meshes = sorted(self._meshes)
-        out: list[Message] = []
-        for mesh in meshes:
-            out += self._send_routes(mesh, schedule)
-        for mesh in meshes:
-            out += self._send_advertisements(mesh, schedule)
+        meshes = [routed for _, routed in sorted(self._meshes.items())]
+        routes_due = (routed for routed in meshes if schedule.is_due(routed.routes_due_at()))
+        out: list[Message] = [routed.take_routes_message(schedule.now) for routed in routes_due]
+        for routed in meshes:
+            out += self._send_advertisements(routed, schedule)
         return out
+
+    def _set_documents(self, routed: RoutedMesh, message: m.FactsChanged, now: float) -> None:
+        """Store what follows from a mesh's documents. The first annexes show what was advertised before a restart."""
+        facts, members = message.facts, message.members
+        routed.facts, routed.received.members, routed.received.annexes = facts, facts.members, facts.annexes
+        routed.ipv4.initial_sync, routed.ipv4.taken_numbers = members.initial_sync, members.taken_numbers
+        routed.ipv4.configured.nodes = members
+        if facts.annexes and not routed.has_restored_distances:
+            routed.has_restored_distances = True
+            own_annexes = facts.annexes.get(self._own, {})
+            routed.offers.inherit(own_annexes)
+            self._restore_distances(own_annexes, now)
 
     def _reconfigure(self, policy: RoutePolicy) -> None:
         # If probing is only turned on now, the uplink counts as working until a probe fails.
@@ -176,19 +180,15 @@ class RoutingTable(Scheduled):
 
     def _update_originated(self) -> None:
         self._originated = self._health.reachable_prefixes(self._policy)
-        for table in self._tables():
+        own_tables = (routed.own_table for routed in self._meshes.values() if routed.own_table is not None)
+        for table in (self._table, *own_tables):
             table.set_originated(self._originated)
-
-    def _tables(self) -> list[PathVector]:
-        return [self._table, *(routed.own_table for routed in self._meshes.values() if routed.own_table is not None)]
 
     @property
     def path_vector(self) -> PathVector:
-        """The path vector for forwarded packets, for inspection."""
         return self._table
 
     def _mark_changed(self, mesh: str) -> RoutedMesh:
-        """Mark a mesh as changed, creating it if necessary, and return it."""
         self._changed_meshes.add(mesh)
         if mesh not in self._meshes:
             self._meshes[mesh] = RoutedMesh(mesh, self._own, self._verifier)
@@ -216,33 +216,30 @@ class RoutingTable(Scheduled):
             mesh for mesh, routed in self._meshes.items() if routed.is_member and schedule.is_due(routed.next_check())
         }
 
-    # Received advertisements.
-
-    def _verify_changed_meshes(self, now: float) -> None:
-        """Check the advertisements in the meshes that have changed."""
+    def _update_changed_meshes(self, now: float) -> None:
         prefixes = frozenset(map(overlay_prefix, self._meshes))
         if prefixes != self._mesh_prefixes:
             # No route may cover an own mesh, so joining or leaving one affects all others.
             self._mesh_prefixes = prefixes
             self._changed_meshes |= self._meshes.keys()
         for mesh in sorted(self._changed_meshes & self._meshes.keys()):
-            self._verify_advertisements(mesh, now)
+            self._update_mesh(mesh, now)
         if any(routed.received.proofs_changed for routed in self._meshes.values()):
             for routed in self._meshes.values():
                 routed.received.proofs_changed = False
                 # Advertisements that are re-advertised may need the new certificates.
                 routed.must_publish = True
 
-    def _verify_advertisements(self, mesh: str, now: float) -> None:
+    def _update_mesh(self, mesh: str, now: float) -> None:
+        """Update a mesh's device routes and IPv4 addresses, and pass its valid advertisements to the tables."""
         routed = self._meshes[mesh]
         if not routed.is_member:
             return
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
-        routed.update_ipv4(
-            routable_shares(self._policy.shares, self._health.lost), self._policy.ipv4, self._wall(), now
-        )
+        subnets = routable_shares(self._policy.shares, self._health.lost)
+        routed.update_ipv4(subnets, self._policy.ipv4, self._wall(), now)
         policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._mesh_prefixes, self._grant, self._wall(), now)
@@ -260,11 +257,9 @@ class RoutingTable(Scheduled):
 
     def _update_own_tables(self) -> None:
         """If this node has several addresses, keep a table for each of them."""
-        joined = [routed for routed in self._meshes.values() if routed.position is not None]
+        joined = [routed for routed in self._meshes.values() if routed.is_routing]
         for routed in joined:
             routed.update_own_table(self._originated, has_other_addresses=len(joined) > 1)
-
-    # Routes and own advertisements.
 
     def _update_offers(self) -> set[IPv6Network]:
         """Decide in each mesh which offers to withhold. Returns the prefixes for which that has changed."""
@@ -282,14 +277,12 @@ class RoutingTable(Scheduled):
         return self._policy.is_chained_exit and not self._table.chosen(DEFAULT)
 
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
-        """Update the routes to these prefixes, and the advertisements for them."""
         for prefix in sorted(changed):
             routes = self._table.next_hops(prefix, self._policy.shard_bits)
             for mesh, routed in self._meshes.items():
-                if routed.position is None:
-                    continue
-                routed.set_routes(prefix, tuple(route for via, route in routes if via == mesh))
-                self._update_advertisement(routed, prefix)
+                if routed.is_routing:
+                    routed.set_routes(prefix, tuple(route for via, route in routes if via == mesh))
+                    self._update_advertisement(routed, prefix)
 
     def _update_advertisement(self, routed: RoutedMesh, prefix: IPv6Network) -> None:
         advertisement = self._table.advertisement(routed.id, prefix)
@@ -301,23 +294,13 @@ class RoutingTable(Scheduled):
             advertisement = None
         routed.set_advertisement(prefix, advertisement)
 
-    # Messages.
-
-    def _send_routes(self, mesh: str, schedule: Schedule) -> list[Message]:
-        routed = self._meshes[mesh]
-        if not schedule.is_due(routed.routes_due_at()):
-            return []
-        return [routed.take_routes_message(schedule.now)]
-
     def _unsent_routes(self) -> frozenset[IPv6Network]:
-        """Prefixes whose new routes have not been sent to all interfaces yet."""
         return frozenset().union(*(routed.unsent_routes for routed in self._meshes.values()))
 
-    def _send_advertisements(self, mesh: str, schedule: Schedule) -> list[Message]:
+    def _send_advertisements(self, routed: RoutedMesh, schedule: Schedule) -> list[Message]:
         """Publish new advertisements after the interfaces have got the routes, because other nodes use an advertised
         route at once. Withdrawals do not wait."""
-        routed = self._meshes[mesh]
-        if routed.position is None:
+        if not routed.is_routing:
             return []
         unsent = self._unsent_routes() if routed.unpublished else frozenset()
         ready = [prefix for prefix in routed.unpublished if prefix not in unsent or prefix not in routed.advertisements]
@@ -326,9 +309,9 @@ class RoutingTable(Scheduled):
         advertisements = routed.publish(ready)
         return [
             m.AdvertisementsChanged(
-                mesh,
+                routed.id,
                 advertisements,
-                hop_proofs(self._own, mesh, advertisements.values(), self._meshes),
+                hop_proofs(self._own, routed.id, advertisements.values(), self._meshes),
                 routed.ipv4.number,
                 routed.ipv4.offered,
                 # The members keep their IPv4 addresses while a shared subnet is withheld.
@@ -344,12 +327,11 @@ class RoutingTable(Scheduled):
 
     def _problems_in(self, mesh: str) -> list[Problem]:
         routed = self._meshes[mesh]
-        found, own = list(routed.ipv4.problems()), routed.received.members.get(self._own)
+        found = list(routed.ipv4.problems())
+        own = routed.received.members.get(self._own)
         name = own.record.name if own is not None else "NODE"
         for prefix in (*sorted(routed.refused), *map(mapped, sorted(routed.ipv4.refused))):
-            is_allowed_elsewhere = any(
-                other.may_offer(prefix) for other in self._meshes.values() if other is not routed
-            )
+            is_allowed_elsewhere = any(each.may_offer(prefix) for each in self._meshes.values() if each is not routed)
             make_problem = offer_limited if is_allowed_elsewhere else advertise_refused
             found.append(make_problem(unmapped(prefix), routed.name, name))
         others = sorted(other for unbridged, other in self._bridged_by_others if unbridged == mesh)
@@ -364,5 +346,5 @@ class RoutingTable(Scheduled):
     def _poll_may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
         """Whether all meshes have started, or `STARTUP_GRACE` is over."""
         assert routed.started_at is not None
-        starting = any(each.position is None for each in self._meshes.values())
-        return not starting or schedule.is_due(routed.started_at + STARTUP_GRACE)
+        have_all_started = all(each.is_routing for each in self._meshes.values())
+        return have_all_started or schedule.is_due(routed.started_at + STARTUP_GRACE)

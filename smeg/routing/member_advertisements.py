@@ -106,12 +106,11 @@ class MemberAdvertisements:
         self._validate(changed, member, overlays, own_grant, wall)
 
     def _is_current(self, certified: CertifiedNode, overlays: frozenset[IPv6Network], wall: int) -> bool:
-        """Whether the results of the last check still hold."""
         if self._last_inputs is None:
             return False
-        checked, checked_overlays, at = self._last_inputs
+        checked, checked_overlays, checked_at = self._last_inputs
         # If the clock is set back, certificates become valid again.
-        expired = wall < at or (self.until is not None and wall >= self.until)
+        expired = wall < checked_at or (self.until is not None and wall >= self.until)
         return checked is certified and checked_overlays == overlays and not expired
 
     def _read_changes(self, annexes: Mapping[str, Annex]) -> tuple[int, set[str]]:
@@ -163,15 +162,15 @@ class MemberAdvertisements:
             self._valid.pop(label, None)
             rejected.pop(label, None)
             found = self._parsed.get(label)
-            try:
-                if isinstance(found, RemoteError):
-                    raise found
-                if found is not None:
+            if isinstance(found, RemoteError):
+                rejected[label] = found.problem.message
+            elif found is not None:
+                try:
                     check_allowed(found, self._mesh, self._node, grant_of)
                     _check_prefix(found, overlays)
                     self._valid[label] = found
-            except RemoteError as error:
-                rejected[label] = error.problem.message
+                except RemoteError as error:
+                    rejected[label] = error.problem.message
         self.advertisements = {advertisement.prefix: advertisement for advertisement in self._valid.values()}
         before, self._rejected = self._rejected, dict(sorted(rejected.items()))
         if rejected != before:

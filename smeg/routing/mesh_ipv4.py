@@ -2,7 +2,8 @@
 
 A node publishes its address as a host *number* within the mesh's network. A *range* is a mapped subnet: a part of that
 network which is 1:1 NATed to a shared subnet. A new node picks either only once it knows those of the others, and
-`claims.py` resolves the conflicts that remain.
+`claims.py` resolves the conflicts that remain. A *site* is a name that tells equal subnets at different locations
+apart.
 
 Unless an admin has enabled IPv4 for all, a member has an address only while it uses or is an IPv4 exit node, any member
 shares a subnet or asks for IPv4, or a device has an IPv4 address.
@@ -12,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Mapping
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
+from typing import NamedTuple
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
@@ -37,6 +39,13 @@ quicker, and then no connection is reset."""
 LOSS_REPORT_SECONDS = 24 * 3600.0
 """Seconds for which `status` says that this node has lost its address or a range."""
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
+
+
+class _Loss(NamedTuple):
+    """An address or a range that was lost in a conflict."""
+
+    problem: Problem
+    shown_until: float
 
 
 class MeshIpv4:
@@ -67,8 +76,7 @@ class MeshIpv4:
         self._lost_ranges: set[Range] = set()
         self.held_for: Mapping[str, int] = {}
         """The age in seconds of each contested claim."""
-        self._losses: list[tuple[float, Problem]] = []
-        """(expiry time, problem) for each address or range that was lost in a conflict."""
+        self._losses: list[_Loss] = []
         self._unmet_problems: list[Problem] = []
         """Problems for the number and the configured ranges that this node cannot get."""
         self._numbers: Mapping[NodeKey, int] = {}
@@ -96,8 +104,8 @@ class MeshIpv4:
     ) -> tuple[bool, bool]:
         """Choose this node's address and ranges, and the router for each shared subnet.
 
-        `wanted` are the subnets that this node is to share now. `needed`: it needs an address in any case. Returns
-        whether its annexes have changed, and whether the routes have changed."""
+        `facts` has the members and what they publish. `wanted` are the subnets that this node is to share now.
+        `needed`: it needs an address in any case. Returns whether its annexes, and whether the routes have changed."""
         own_before = self.number, self.shares, self.held_for
         routes_before = self._network, self._numbers, self._subnet_routers
         self._network = facts.network
@@ -115,7 +123,7 @@ class MeshIpv4:
             self._unmet_problems.append(unmet)
         self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.held_for = self._claims.published_values()
-        self._losses = [loss for loss in self._losses if loss[0] > now]
+        self._losses = [loss for loss in self._losses if loss.shown_until > now]
         self._choose_subnet_routers({**shared, self._own: self._with_ages(self.shares, shared)}, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.held_for)
         return own_changed, routes_before != (self._network, self._numbers, self._subnet_routers)
@@ -126,7 +134,7 @@ class MeshIpv4:
         """Select the router for each shared subnet, and set `next_check`."""
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
-        report_expiries = (until for until, _ in self._losses)
+        report_expiries = (loss.shown_until for loss in self._losses)
         times = (*takeovers.values(), self._claims.next_check(), self.configured.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
         found = shares.choose_routers(
@@ -140,7 +148,7 @@ class MeshIpv4:
         return network.subnet_of(self._network) or (self.imports.permits(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
-        return [*self._unmet_problems, *(problem for _, problem in reversed(self._losses))]
+        return [*self._unmet_problems, *(loss.problem for loss in reversed(self._losses))]
 
     def withhold(self, prefixes: Container[IPv6Network]) -> bool:
         """Publish all `shares` but these IPv4-mapped prefixes. Returns whether `offered` has changed."""
@@ -164,7 +172,7 @@ class MeshIpv4:
             return True
         self._yielded.add(conflict.claim)
         if loss is not None and not self._claims.is_tentative(conflict.claim, now):
-            self._losses.append((now + LOSS_REPORT_SECONDS, loss))
+            self._losses.append(_Loss(loss, now + LOSS_REPORT_SECONDS))
         return False
 
     def _choose_ranges(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
@@ -188,14 +196,14 @@ class MeshIpv4:
         held = [share for share in self.shares or inherited if share.range]
         kept: dict[Range, Location] = {}
         for share in held:
-            if self._defend_range(share, facts, now):
+            if self._try_keep_range(share, facts, now):
                 kept[share.range] = share.location
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: listed for node, listed in shared.items() if node != self._own}
         # The order matters: if the routers of one site have several ranges, all of them take the first.
         return kept, {**shares.range_holders({**others, self._own: held}), **shares.range_holders(others), **kept}
 
-    def _defend_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
+    def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
         """Resolve any conflict over the range of one of this node's shares. Returns whether this node keeps it."""
         members, annexes, shared = facts.members, facts.annexes, facts.shares
         competitors = {
@@ -226,13 +234,13 @@ class MeshIpv4:
         """Drop a configured range while another site has it, and record the problem. It is not replaced by another."""
         if not isinstance(share.range, IPv4Network) or ranges.get(share.range, share.location) == share.location:
             return share
-        self._unmet_problems.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
+        site, _ = ranges[share.range]
+        self._unmet_problems.append(problems.range_taken(share.network, share.range, site))
         return replace(share, range=0)
 
     def _choose_number(self, facts: MeshFacts, wall: int, now: float) -> None:
-        kept = facts.numbers.kept
-        is_kept = self._defend_number(facts, now) if self.number else True
-        if not is_kept:
+        valid_numbers = facts.numbers.kept  # By member, without the losers of conflicts.
+        if self.number and not self._try_keep_number(facts, now):
             if self.number == self.configured.number:
                 self.configured.back_off(self._competitors(facts), now)
             self.number = 0
@@ -242,14 +250,14 @@ class MeshIpv4:
             self._claims.begin(number_claim(self.number), wall)
         if knows_taken and not self.number:
             automatic = ipv4.choose_number(self._own, self._former_number, self._taken(facts))
-            self.number = automatic or ipv4.choose_number(self._own, 0, {*kept.values()})
+            self.number = automatic or ipv4.choose_number(self._own, 0, {*valid_numbers.values()})
             if not self.number:
                 self._unmet_problems.append(problems.ipv4_full(self._network))
         # A competitor with the same number gets no route, because the address is still this host's.
-        self._numbers = kept.change(dict.fromkeys((self._own, *self._competitors(facts))))
+        self._numbers = valid_numbers.change(dict.fromkeys((self._own, *self._competitors(facts))))
 
     def _taken(self, facts: MeshFacts) -> Collection[int]:
-        """All published numbers, even those of quarantined or expired nodes, which may become members again."""
+        """All published numbers, even those of nodes that are excluded for now, which may become members again."""
         publishers = facts.numbers.publishers
         return {*publishers, *self.taken_numbers} if self.taken_numbers else publishers
 
@@ -258,7 +266,7 @@ class MeshIpv4:
         publishers = facts.numbers.publishers.get(self.number, ())
         return sorted(node for node in publishers if node != self._own and node in facts.members)
 
-    def _defend_number(self, facts: MeshFacts, now: float) -> bool:
+    def _try_keep_number(self, facts: MeshFacts, now: float) -> bool:
         members, annexes = facts.members, facts.annexes
         competitors = self._competitors(facts)
         holder = next((node for node in competitors if node in facts.numbers.kept), None)

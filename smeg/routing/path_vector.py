@@ -15,6 +15,7 @@ its route, and is always greater than that of its next hop. A feasibility condit
 2. If only longer routes are left, it withdraws its route, and uses none for `HOLD_DOWN`. By then all nodes know.
 3. What it advertised before a restart counts as its distance, too.
 
+A route's hops begin at the prefix, so the last is the next hop. A bridge's hop names a mesh; an originator's does not.
 Signatures, and the permissions in certificates, are checked before an advertisement gets here.
 """
 
@@ -70,6 +71,10 @@ class CandidateRoute(Struct, frozen=True):
         """Whether the next hop originates the prefix, as a subnet router or an exit node does."""
         return not self.route.hops[-1].mesh
 
+    @property
+    def leads_into_mesh(self) -> bool:
+        return bool(self.route.hops[0].mesh)
+
 
 class _OwnMesh(Struct):
     position: int
@@ -104,7 +109,6 @@ class PathVector:
         self._is_chained_exit = False
         self._meshes: dict[str, _OwnMesh] = {}
         self._mesh_prefixes: dict[IPv6Network, str] = {}
-        """The prefixes of the own meshes."""
         self._states: dict[IPv6Network, _PrefixState] = {}
         self._dirty: set[IPv6Network] = set()
         self._topology_changed = False
@@ -115,7 +119,6 @@ class PathVector:
     # Input.
 
     def join(self, mesh: str, position: int, bridged: bool) -> None:
-        """Add or update one of this node's own meshes."""
         own_mesh = self._meshes.get(mesh)
         if own_mesh is None:
             self._meshes[mesh] = _OwnMesh(position, bridged)
@@ -165,7 +168,8 @@ class PathVector:
             own_mesh.advertisements[node] = advertisements
         else:
             own_mesh.advertisements.pop(node, None)
-        self._dirty |= {p for p in before.keys() | advertisements.keys() if before.get(p) is not advertisements.get(p)}
+        listed = before.keys() | advertisements.keys()
+        self._dirty |= {prefix for prefix in listed if before.get(prefix) is not advertisements.get(prefix)}
 
     def set_impaired_exits(self, mesh: str, exits: frozenset[NodeKey]) -> None:
         """These exit nodes are chosen only if there is no other."""
@@ -209,7 +213,8 @@ class PathVector:
             routes = [each for each in routes if each.via not in self._meshes[each.mesh].impaired_exits] or routes
         shortest = min((len(candidate.route.hops) for candidate in routes), default=None)
         is_transit = self._is_transit() or schedule.now < state.stale_until
-        if state.distance is not None and is_transit and (shortest is None or shortest > state.distance):
+        has_worsened = state.distance is not None and (shortest is None or shortest > state.distance)
+        if has_worsened and is_transit:
             if state.held_until is None:
                 state.held_until = max(schedule.now, state.stale_until) + HOLD_DOWN
             if not schedule.is_due(state.held_until):
@@ -246,7 +251,6 @@ class PathVector:
         return any(advertisement.overlay for _, advertisement in self._advertisements(overlay))
 
     def _advertisements(self, prefix: IPv6Network) -> list[tuple[str, Advertisement]]:
-        """All advertisements for a prefix, each with its mesh."""
         return [
             (mesh, advertisement)
             for mesh, own_mesh in self._meshes.items()
@@ -277,16 +281,16 @@ class PathVector:
         if not self._is_transit() and all(candidate.is_originator for candidate in routes):
             return tuple(sorted(routes, key=lambda candidate: (candidate.mesh, candidate.via)))
         costs = [self._costs(candidate) for candidate in routes]
-        masks: dict[int, int] = {}
+        masks: dict[int, int] = {}  # By index in `routes`: the parts for which that route is the cheapest.
         for part, costs_of_part in enumerate(zip(*costs, strict=True)):
-            best = costs_of_part.index(min(costs_of_part))
-            if routes[best].route.mask >> part & 1:
-                masks[best] = masks.get(best, 0) | 1 << part
+            best, bit = costs_of_part.index(min(costs_of_part)), 1 << part
+            if routes[best].route.mask & bit:
+                masks[best] = masks.get(best, 0) | bit
         return tuple(replace(routes[best], mask=mask) for best, mask in masks.items())
 
     def _costs(self, candidate: CandidateRoute) -> list[tuple[float, int]]:
-        """The cost of a route from here to each part of a prefix, infinite for the parts that it does not reach. Both
-        ends of a route compute the same cost.
+        """The (cost, tie-breaker) of a route to each part of a prefix. The cost is infinite for the parts that the
+        route does not reach. Both ends of a route compute the same cost.
 
         It is the sum of the links in each mesh that the route crosses, and of the bridges between them. Only the link
         in the destination's mesh differs from part to part. So of two bridges, each is the cheaper one for some parts.
@@ -318,9 +322,9 @@ class PathVector:
         chosen = self.chosen(prefix)
         if not chosen:
             return []
-        leads_into_mesh = bool(chosen[0].route.hops[0].mesh)
-        if leads_into_mesh:
-            return [(each.mesh, Route(part, each.via, True)) for each in chosen for part in prefixes(prefix, each.mask)]
+        if chosen[0].leads_into_mesh:
+            parts = ((each, part) for each in chosen for part in prefixes(prefix, each.mask))
+            return [(each.mesh, Route(part, each.via, overlay=True)) for each, part in parts]
         if len(chosen) == 1:
             return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
         meshes = {each.via: each.mesh for each in chosen}
@@ -332,7 +336,8 @@ class PathVector:
         """This node's own advertisement for a prefix in one of its meshes."""
         own_mesh = self._meshes[mesh]
         if prefix in self._originated:
-            return Advertisement(prefix, (AdvertisedRoute((Hop("", self._own, 0, own_mesh.position, self._weight),)),))
+            origin = Hop(mesh="", node=self._own, near=0, far=own_mesh.position, weight=self._weight)
+            return Advertisement(prefix, (AdvertisedRoute((origin,)),))
         if not own_mesh.bridged:
             return None
         towards = self._mesh_prefixes.get(prefix)

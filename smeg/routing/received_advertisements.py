@@ -39,7 +39,7 @@ and that update takes time to spread."""
 
 
 class ReceivedAdvertisements:
-    """`own` is this node. Its own advertisements are ignored."""
+    """The usable advertisements of all members but `own`. The caller sets `members` and `annexes`, then updates it."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self._mesh = mesh
@@ -68,25 +68,25 @@ class ReceivedAdvertisements:
         self.pruned = pruned
 
     def resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
-        """Resolve the policy's exit node to an id, store that in `configured_exit_id`, and return the policy with it.
-        Among nodes with the same name, a live one is preferred."""
+        """Resolve the policy's exit node to an id, store that in `configured_exit_id`, and return the policy with
+        it."""
         self.configured_exit_id = ""
         if not policy.exit:
             return policy
         # An exit node that withholds its route because of a loop still publishes its chain.
-        nodes = authors(self.annexes, is_for_routes).union(annexes_with_label(self.annexes, exit_chains.LABEL)) - {
-            self._own
-        }
-        exits = [each for each in map(self.members.get, nodes) if each is not None and each.certified.grant.exit]
+        nodes = authors(self.annexes, is_for_routes).union(annexes_with_label(self.annexes, exit_chains.LABEL))
+        others = map(self.members.get, nodes - {self._own})
+        exits = [each for each in others if each is not None and each.certified.grant.exit]
         matches = [each.key for each in exits if matches_exit(policy.exit, node_id(each.key), each.record.name)]
         if (owner := owner_of_id(self.members.ranks.keys, policy.exit)) is not None:
             matches = [node for node in matches if node == owner]
         if matches:
-            best = min(
-                matches, key=lambda node: (node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node)
-            )
-            self.configured_exit_id = node_id(best)
+            self.configured_exit_id = node_id(min(matches, key=self._exit_rank))
         return replace(policy, exit=self.configured_exit_id or policy.exit)
+
+    def _exit_rank(self, node: NodeKey) -> tuple[bool, bool, NodeKey]:
+        """Sorts live nodes first, and among those the ones that advertise a default route."""
+        return node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node
 
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""
@@ -127,7 +127,6 @@ class ReceivedAdvertisements:
         return [verified.problem for _, verified in sorted(self._verified.items()) if verified.problem is not None]
 
     def valid(self) -> Mapping[NodeKey, Advertisements]:
-        """All advertisements that count now."""
         return self._valid
 
     def certificates(self, advertiser: NodeKey, mesh: str, node: NodeKey) -> tuple[bytes, ...]:

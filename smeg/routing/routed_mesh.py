@@ -38,12 +38,12 @@ Routes = dict[IPv6Network, tuple[Route, ...]]
 
 
 class RoutedMesh:
-    """`own` is the key of this node."""
+    """The routes and advertisements of the node `own` in one mesh. `RoutingTable` feeds it, and sends its changes."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self.id = mesh
         self._own = own
-        self.facts = MeshFacts.without_documents(mesh)
+        self.facts = MeshFacts.without_documents(mesh)  # Members, annexes, devices: all that the documents imply.
         self.received = ReceivedAdvertisements(mesh, own, verifier)
         self.unusable = UnusableNextHops(mesh)
         self.faulty_exits = FaultyExits()
@@ -85,21 +85,23 @@ class RoutedMesh:
         self.unsent_routes: set[IPv6Network] = set()
         """Prefixes whose routes for forwarded packets the interface has not got yet."""
         self._next_routes_at = 0.0
-        """When the interface may get the next change."""
 
     @property
     def is_member(self) -> bool:
         """Whether the mesh has started, and this node is among its members."""
         return self._own in self.received.members and self.started_at is not None
 
+    @property
+    def is_routing(self) -> bool:
+        return self.position is not None
+
     def grant(self, node: NodeKey) -> Grant | None:
-        """The permissions of a member in this mesh."""
         member = self.received.members.get(node)
         return member.certified.grant if member is not None else None
 
     def update_device_routes(self) -> None:
         routes: Routes = {
-            (prefix := host_prefix(address)): (Route(prefix, via, True),)
+            (prefix := host_prefix(address)): (Route(prefix, via, overlay=True),)
             for address, (via, _) in self.facts.devices.items()
             if via != self._own
         }
@@ -116,13 +118,10 @@ class RoutedMesh:
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         if self._device_ipv4:
             routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))
-        if own_changed:
-            self.must_publish = True
-        if own_changed or routes_changed:
-            self._routes_changed = True
+        self.must_publish |= own_changed
+        self._routes_changed |= own_changed or routes_changed
 
     def _ipv4_exits(self) -> list[NodeKey]:
-        """The exit nodes that this node uses for IPv4."""
         return [route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT]
 
     def used_exits(self) -> set[NodeKey]:
@@ -182,7 +181,7 @@ class RoutedMesh:
         has_ipv4_changed = self.ipv4.withhold(self.offers.held_back)
         if has_ipv4_changed or before != (self.withheld, self.chain):
             self.must_publish = True
-        return changed & policy.behind
+        return changed & policy.behind  # The prefixes that this node originates.
 
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
@@ -193,8 +192,8 @@ class RoutedMesh:
         """Apply the export filter and the certificate's limits, and record a certificate's refusal in `refused`.
         Returns whether the advertisement may be published."""
         prefix = advertisement.prefix
-        first = advertisement.routes[0].hops[0]
-        is_originator = not first.mesh and first.node == self._own
+        origin = advertisement.routes[0].hops[0]  # Only a bridge's hop names a mesh.
+        is_originator = not origin.mesh and origin.node == self._own
         if prefix == DEFAULT and not is_originator:
             # A default route from another member is only for this node. Others choose their own exit nodes.
             return False
@@ -233,35 +232,30 @@ class RoutedMesh:
 
     def withdraw_routes_through(self, mesh: str) -> None:
         """This node is no longer in `mesh`. Drop the published advertisements of routes through it."""
-        through = [
-            prefix
-            for prefix, advertisement in self.published.items()
-            if any(route.hops[-1].mesh == mesh for route in advertisement.routes)
-        ]
-        for prefix in through:
-            del self.published[prefix]
-            self.must_publish = True
+        for prefix, advertisement in list(self.published.items()):
+            if any(route.hops[-1].mesh == mesh for route in advertisement.routes):
+                del self.published[prefix]
+                self.must_publish = True
 
     def routes_due_at(self) -> float | None:
-        return self._next_routes_at if self.position is not None and self._routes_changed else None
+        return self._next_routes_at if self.is_routing and self._routes_changed else None
 
     def take_routes_message(self, now: float) -> m.RoutesChanged:
         """The message with all routes of the interface. Marks them as sent."""
         self._routes_changed = False
         self._next_routes_at = now + ROUTES_INTERVAL
         self.unsent_routes.clear()
-        differing = {
-            prefix: chosen for prefix, chosen in self._own_routes.items() if self._routes.get(prefix) != chosen
-        }
+        own_only = {prefix: own for prefix, own in self._own_routes.items() if self._routes.get(prefix) != own}
         routes = _flatten({**self._routes, **self._device_routes})
         ipv4 = self.ipv4.routes(self._ipv4_exits())
         if self._dns_fallback is not None:
-            ipv4 += (Route(mapped_host(int(ANY_DNS_SERVER[0])), self._dns_fallback),)
-            routes += (Route(host_prefix(ANY_DNS_SERVER[1]), self._dns_fallback),)
+            ipv4_server, ipv6_server = ANY_DNS_SERVER
+            ipv4 += (Route(mapped_host(int(ipv4_server)), self._dns_fallback),)
+            routes += (Route(host_prefix(ipv6_server), self._dns_fallback),)
         return m.RoutesChanged(
             self.id,
             routes,
-            _flatten(differing),
+            _flatten(own_only),
             ipv4,
             self.ipv4.address,
             self.ipv4.shares,

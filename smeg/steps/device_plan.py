@@ -80,7 +80,7 @@ class FilePlan(Struct, frozen=True, dict=True):
     @property
     def is_behind_nat(self) -> bool:
         """Whether the first endpoint has a public IPv4 address that is not an address of this host."""
-        addresses = (str(each[0]) for each in self.addresses[self.endpoint] if each.version == 4)
+        addresses = (str(each.network_address) for each in self.addresses[self.endpoint] if each.version == 4)
         return any(not is_private(each) and each not in self.host["addresses"] for each in addresses)
 
     def check_routable(self, network: Network) -> None:
@@ -154,7 +154,7 @@ class FilePlan(Struct, frozen=True, dict=True):
             return ""
         # Use only the first resolver: a later one may be an unfiltered last resort.
         remote = [each for each in parse_networks(host["resolvers"]) if not (each.is_loopback or each.is_link_local)]
-        return next((str(server[0]) for server in disjoint_from(remote[:1], self.allowed_ips)), "")
+        return next((str(server.network_address) for server in disjoint_from(remote[:1], self.allowed_ips)), "")
 
     @property
     def search_domains(self) -> tuple[str, ...]:

@@ -39,7 +39,7 @@ def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
     """The reasons why the device may not connect at all. The user should see them before the device is added."""
     if not plan.options.endpoint and (warning := default_endpoint_warning(plan.device, _command_to_add(plan))):
         yield warning
-    for endpoint in plan.endpoints[1:]:
+    for endpoint in plan.endpoints[1:]:  # That of the backup peer, if there is one.
         if is_private(endpoint.host):
             yield f"the spare peer at {endpoint} is reached only from its own network; set `publicEndpoint` there"
     for endpoint, addresses in plan.addresses.items():
@@ -131,8 +131,8 @@ def _dns_notes(plan: FilePlan) -> Iterator[str]:
     reachable = parse_networks((plan.peer["ipv4_network"], *plan.peer["shared_elsewhere"], *plan.peer["shared_here"]))
     for server in parse_networks(plan.options.dns):
         is_reached = is_within(server, plan.allowed_ips) and is_within(server, (*reachable, *plan.requested_networks))
-        if is_private(str(server[0])) and not is_reached:
-            yield f"the tunnel has no route to the DNS server {server[0]}; see `smeg-cli share` and --networks"
+        if is_private(address := str(server.network_address)) and not is_reached:
+            yield f"the tunnel has no route to the DNS server {address}; see `smeg-cli share` and --networks"
 
 
 def _outage_notes(plan: FilePlan) -> Iterator[str]:

@@ -70,24 +70,25 @@ def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: 
     public = wireguard_text(x25519_public(key))
     plan = ask(PLAN({"mesh": mesh}))
     added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
-    shared = _shared_networks(ask, plan, (added.get("endpoints") or [])[:1]) if plan.get("ipv4") else []
+    endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
+    shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
     plan["routes"] = [*plan.get("routes", ()), *shared]
     client = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
     return client, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, _dns_zone() if dns else "")
 
 
-def _shared_networks(ask: Ask, plan: InterfacePlan, endpoints: Iterable[str]) -> list[str]:
+def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
     """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one.
 
-    Subnets that overlap the mesh's network are left out. So are subnets that contain one of the file's `endpoints`,
+    Subnets that overlap the mesh's network are left out. So are subnets that contain the file's `endpoint`,
     because the tunnel would be routed through itself.
     """
     rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]
     networks = {ip_network(row["range"] or row["network"]) for row in rows}
     excluded = [IPv4Network(plan["ipv4"])]
-    for endpoint in endpoints:
-        with suppress(ValueError):
-            excluded.append(IPv4Network(endpoint.rpartition(":")[0]))
+    host, _, _ = endpoint.rpartition(":")
+    with suppress(ValueError):  # The host is not an IPv4 address.
+        excluded.append(IPv4Network(host))
     ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
     return [str(network) for network in ipv4 if not any(map(network.overlaps, excluded))]
 
@@ -188,7 +189,7 @@ def _add_request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddD
         "domain": plan.peer["domain"],
         "networks": list(map(str, plan.extra_networks)),
         "endpoint": str(plan.endpoint),
-        "endpoint_addresses": [str(address[0]) for address in plan.endpoint_addresses],
+        "endpoint_addresses": [str(each.network_address) for each in plan.endpoint_addresses],
         "options": plan.options.fields(),
     }
 

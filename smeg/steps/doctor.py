@@ -20,7 +20,7 @@ from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import may_be_public_ipv4, parse_endpoint
 from smeg.edges.firewalls.firewall_advice import active_firewalls
-from smeg.edges.host_facts import collect_facts as host_facts
+from smeg.edges.host_facts import collect_facts
 from smeg.edges.system.commands import find_program
 from smeg.edges.wireguard.programs import choose_program
 from smeg.edges.wireguard.version_check import slow_version
@@ -60,7 +60,8 @@ def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
     members = ask(MEMBERS({"mesh": mesh})).get("members", [])
     if others_exist and len(members) < 2:
         return ""
-    return "; ".join(lan_only_warning(name, members, _config_or_defaults(None)[0]) or ())
+    config, _ = _config_or_defaults(None)
+    return "; ".join(lan_only_warning(name, members, config) or ())
 
 
 def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
@@ -85,14 +86,10 @@ def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
 
 def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:
     daemon, error, endpoint_hosts = _daemon_facts(ask, config)
-    return replace(
-        host_facts(config, daemon, error, endpoint_hosts),
-        program=find_program(choose_program(config.wireguard_program)),
-        slow_wireguard_go=slow_version(
-            config.wireguard_program, daemon.wireguard_versions if daemon is not None else ()
-        ),
-        invitation_port=invitation_port,
-    )
+    facts = collect_facts(config, daemon, error, endpoint_hosts)
+    program = find_program(choose_program(config.wireguard_program))
+    slow = slow_version(config.wireguard_program, daemon.wireguard_versions if daemon is not None else ())
+    return replace(facts, program=program, slow_wireguard_go=slow, invitation_port=invitation_port)
 
 
 def _with_firewalls(facts: Facts, config: Config) -> Facts:
@@ -109,25 +106,21 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
 def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest, ...]:
     """Ask members of each mesh to probe this host's ports. Takes five seconds if one of them does not respond."""
 
-    def test(tunnel: tuple[str, int]) -> MeshPortTest:
-        try:
-            response = ask(TEST_PORTS({"mesh": meshes[tunnel[0]]}))
-        except SmegError:
-            # The daemon is still starting, or is of an older release.
-            return MeshPortTest(*tunnel)
-        return MeshPortTest(
-            *tunnel,
-            tuple(response.get("tests", [])),
-            tuple(response.get("silent", ())),
-            tuple(response.get("too_old", ())),
-        )
-
     if daemon is None or not daemon.backends & {"kernel", "userspace"}:
         # Without real interfaces, this host cannot receive the packets.
         return ()
-    meshes = daemon.meshes
     with ThreadPoolExecutor(_MAX_PARALLEL_TESTS) as pool:
-        return tuple(pool.map(test, daemon.tunnels))
+        tests = [pool.submit(_test_port, ask, daemon.meshes[name], name, port) for name, port in daemon.tunnels]
+        return tuple(test.result() for test in tests)
+
+
+def _test_port(ask: Ask, mesh: str, interface: str, port: int) -> MeshPortTest:
+    try:
+        response = ask(TEST_PORTS({"mesh": mesh}))
+    except SmegError:  # The daemon is still starting, or is of an older release.
+        return MeshPortTest(interface, port)
+    unresponsive, too_old = tuple(response.get("silent", ())), tuple(response.get("too_old", ()))
+    return MeshPortTest(interface, port, tuple(response.get("tests", ())), unresponsive, too_old)
 
 
 def _config_or_defaults(config_file: Path | None) -> tuple[Config, list[tuple[str, str]]]:

@@ -47,7 +47,7 @@ def use_exit(
     ask: Ask, node: str | None, or_direct: bool, local_names: bool = False, seconds: float = EXIT_CHECK_SECONDS
 ) -> UsedExits:
     """Use the exit node `node`, or any if it is None, and wait up to `seconds` for it to work. `or_direct` turns off
-    the kill switch, and `loopback_names` keeps using the LAN's DNS server. Raises `LocalError`."""
+    the kill switch, and `local_names` keeps using the LAN's DNS server. Raises `LocalError`."""
     exit_list = ask(EXITS({}))
     check_not_withdrawn(exit_list, node)
     chosen = _matching_exits(exit_list, node)
@@ -86,7 +86,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
             if error.problem.code != "timeout":
                 raise
             result = {"works": False, "problem": problem_row(_CHECK_TIMED_OUT), "notes": []}
-        if result["works"] is not False or result.get("lasting"):
+        if result["works"] is not False or result.get("lasting"):  # `lasting`: the failure is permanent.
             break
     return result
 

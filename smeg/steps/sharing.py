@@ -60,8 +60,8 @@ def share_network(
 ) -> SharedNetwork:
     """Share a subnet in all meshes that allow it. Raises `LocalError`.
 
-    `site` tells equal subnets at different locations apart, `translate` turns on source NAT, `mapped_subnet` is a
-    mapped subnet (1:1 NAT), and `both_ways` lets the subnet's hosts open connections into the mesh.
+    `site` tells equal subnets at different locations apart, `translate` turns on source NAT, `mapped_subnet` is the
+    prefix for 1:1 NAT (`range` in the JSON), and `both_ways` lets the subnet's hosts open connections into the mesh.
 
     Before anything is changed, `warn` gets the warnings, and whether the share is new. It may raise to abort.
     """
@@ -76,24 +76,19 @@ def share_network(
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
     warnings = share_warnings(networks, site_label, [row for row in shares if row["node"] != own_id], routes)
     own_sites = [row["site"] or site_label for row in shares if (row["node"], row["network"]) == (own_id, net)]
-    warn(warnings, site_label not in own_sites)
+    is_new = site_label not in own_sites
+    warn(warnings, is_new)
     permitted = _obtain_permission(ask, meshes, own_id, networks)
-    saved = ask(
-        SHARE(
-            {
-                "network": net,
-                "site": site_label,
-                "translated": translate,
-                "range": mapped_subnet,
-                "both_ways": both_ways,
-            }
-        )
+    request = SHARE(
+        {"network": net, "site": site_label, "translated": translate, "range": mapped_subnet, "both_ways": both_ways}
     )
+    saved = ask(request)
     changed = saved.get("changed", True) or not all(row["may_share"] for row in permitted)
     # Match the options too, because the row of an earlier `share` may still be listed. IPv6 rows have no site.
     options = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
-    options |= {"both_ways": both_ways} | ({"range": mapped_subnet} if mapped_subnet else {})
-    rows, withheld = _await_rows(ask, {"node": own_id, "network": net, **options}, len(permitted))
+    options |= {"range": mapped_subnet} if mapped_subnet else {}
+    wanted = {"node": own_id, "network": net, "both_ways": both_ways, **options}
+    rows, withheld = _await_rows(ask, wanted, len(permitted))
     problems = _why_unpublished(ask, net, withheld) if len(rows) < len(permitted) else []
     to_route = [mesh for mesh in permitted if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
     return {

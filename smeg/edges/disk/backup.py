@@ -103,8 +103,8 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
         _remove_folder(staged)
         try:
             _unpack(archive, staged)
-            meshes = tuple(_mark_restored(staged))
-            write_restored_name(staged, next((name for _, name in meshes if name), ""))
+            names = tuple(_mark_restored(staged))
+            write_restored_name(staged, next((node_name for _, node_name in names if node_name), ""))
             if has_meshes and make_room is not None:
                 make_room()
             os.rename(staged, folder / COMMITTED_FOLDER)
@@ -114,7 +114,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
             raise
         sync_folder(folder)
     finish_restore(folder)
-    return tuple(mesh for mesh, _ in meshes)
+    return tuple(mesh_name for mesh_name, _ in names)
 
 
 def finish_restore(folder: Path) -> None:
@@ -147,7 +147,6 @@ def _unused_path(path: Path) -> Path:
 
 
 def _unpack(archive: bytes, folder: Path) -> None:
-    """Unpack an archive, and fsync each file."""
     ensure_private_folder(folder)
     ensure_private_folder(folder / MESHES)
     try:

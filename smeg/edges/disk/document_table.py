@@ -23,9 +23,7 @@ from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
 from smeg.problems.kind import DEFAULT_REMEDY
 
 DATABASE = "state.db"
-"""The name of the database in a state folder."""
 MAX_DAMAGED_COPIES = 5
-"""How many damaged databases are kept."""
 
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
 _CORRUPT_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH)
@@ -61,9 +59,7 @@ class DocumentTable:
         try:
             return self._connect()
         except _SQLITE_ERRORS as error:
-            failure = self._handle_error(error)
-            if failure.problem.code != "database-damaged":
-                raise failure from error
+            self._move_aside_or_raise(error)
         try:
             self._connect()
         except _SQLITE_ERRORS as error:
@@ -85,9 +81,7 @@ class DocumentTable:
                     else:
                         corrupt_rows.append((row,))
         except _SQLITE_ERRORS as error:
-            failure = self._handle_error(error)
-            if failure.problem.code != "database-damaged":
-                raise failure from error
+            self._move_aside_or_raise(error)
             self.open()
             return {}
         if corrupt_rows:
@@ -113,7 +107,6 @@ class DocumentTable:
             database.executemany(_INSERT, rows)
 
     def keep_only(self, meshes: set[str]) -> None:
-        """Delete the documents of all other meshes."""
         with self._transaction() as database:
             stored = {row[0] for row in database.execute("SELECT DISTINCT mesh FROM documents")}
             database.executemany("DELETE FROM documents WHERE mesh = ?", [(mesh,) for mesh in stored - meshes])
@@ -219,11 +212,17 @@ class DocumentTable:
                 raise self._handle_error(error) from error
             raise
 
+    def _move_aside_or_raise(self, error: sqlite3.Error | UnicodeDecodeError) -> None:
+        """Move the database aside if `error` shows damage. Raise any other error as a `LocalError`."""
+        if (failure := self._handle_error(error)).problem.code != DATABASE_DAMAGED.code:
+            raise failure from error
+
     def _handle_error(self, error: sqlite3.Error | UnicodeDecodeError) -> LocalError:
         """Convert an SQLite error to a `LocalError`. If it shows damage, close the database and move it aside."""
         if isinstance(error, sqlite3.ProgrammingError | sqlite3.InterfaceError):
             raise error
         code: int | None = getattr(error, "sqlite_errorcode", None)
+        # The low byte of an extended result code is the primary one. Errors without a code come from the checks here.
         if code is None or code in _READ_ERROR_CODES or code & 0xFF in _CORRUPT_CODES:
             self.close()
             with store_errors(f"move the damaged {self._path} aside"):

@@ -49,7 +49,6 @@ def store_failed(action: str, error: OSError) -> LocalError:
 
 @contextmanager
 def store_errors(action: str) -> Iterator[None]:
-    """Turn an `OSError` inside into the `LocalError` of `store_failed`."""
     try:
         yield
     except OSError as error:
@@ -64,7 +63,7 @@ def ensure_private_folder(path: Path) -> None:
     """Create a folder with mode 0700, or check that the existing one is private, and this user's or root's.
 
     Raises `LocalError`: `folder-exposed` if that check fails, and `store-failed`."""
-    try:
+    with store_errors(f"create the folder {path}"):
         try:
             path.mkdir(mode=PRIVATE_FOLDER, parents=True)
         except FileExistsError:
@@ -73,8 +72,6 @@ def ensure_private_folder(path: Path) -> None:
         else:
             sync_folder(path.parent)
             return
-    except OSError as error:
-        raise store_failed(f"create the folder {path}", error) from error
     if not stat.S_ISDIR(status.st_mode):
         raise STORE_FAILED.error(f"{path} is not a folder", "no_folder")
     if path.is_symlink() and path.lstat().st_uid not in (0, os.geteuid()):
@@ -189,8 +186,7 @@ def _parse_key(path: Path, line: bytes) -> Secret:
         # The error below must not be chained to this one: a decoding error contains the bytes that it could not decode.
         key = b""
     if not key or (wireguard_text(key) + "\n").encode() != line:
-        message = f"the key file {path} is not one line of base64 with 32 bytes"
-        raise KEY_FILE_DAMAGED.error(message)
+        raise KEY_FILE_DAMAGED.error(f"the key file {path} is not one line of base64 with 32 bytes")
     return Secret(key)
 
 

@@ -53,7 +53,6 @@ def _read_pid(path: Path) -> str:
 
 
 def _is_clean_up_process(pid: str) -> bool:
-    """Whether a process was started by `smeg-node --clean-up`."""
     try:
         return pid.isdecimal() and b"--clean-up" in Path("/proc", pid, "cmdline").read_bytes().split(b"\0")
     except OSError:

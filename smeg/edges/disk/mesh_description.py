@@ -27,9 +27,7 @@ from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.daemon import MESH_FORMAT_TOO_NEW
 
 FORMAT = 1
-"""The `format` field of `mesh.json`."""
 MAX_DESCRIPTION_BYTES = 1 << 20
-"""The maximum size of `mesh.json`, in bytes."""
 MAX_CERTIFICATES = 4096
 """The maximum number of certificates that prove this node's membership, including the chain of countersigners."""
 MAX_CONTACTS = 256
@@ -63,10 +61,10 @@ class Description(Struct, frozen=True):
     listen_port: int
     keys: Mapping[str, bytes]
     """The public keys of the key files, by stem. `wireguard` is always there."""
-    admission: tuple[bytes, ...]
+    admission: tuple[bytes, ...]  # The certificates that prove this node's membership.
     contacts: tuple[Contact, ...]
     profile: NodeProfile
-    statics: tuple[Device, ...]
+    statics: tuple[Device, ...]  # The devices (plain WireGuard clients).
     planned_overlap: int
     """`PlannedKey.overlap`; 0 if there is no planned key."""
     former: tuple[str, int, int]
@@ -109,7 +107,7 @@ def encode(mesh: StoredMesh) -> bytes:
     if profile := mesh.profile.fields():
         body["card"] = profile  # The released name of the profile.
     if mesh.statics:
-        body["statics"] = [client.fields() for client in mesh.statics]  # The devices.
+        body["statics"] = [device.fields() for device in mesh.statics]
     if (planned := mesh.planned) is not None:
         body["planned"] = {"key": keys["planned"], "overlap": planned.overlap}
     if (former := mesh.former) is not None:
@@ -165,24 +163,27 @@ def parse(data: bytes, mesh: str) -> Description:
     has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*ROTATION_KEYS}
     if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
         raise ValueError("mesh.json has too many keys, certificates or contacts")
-    overlap, former, temporary = _parse_rotation_keys(optional)
+    overlap, former, rotation_keys = _parse_rotation_keys(optional)
+    restored, stale = _parse_restored(optional.get("restored"))
+    observed_failures = _unpack_list(optional.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")
     return Description(
-        name,
-        _decode_bytes(root, KEY_BYTES),
-        interface,
-        port,
-        {stem: _decode_bytes(key, KEY_BYTES) for stem, key in {**keys, **temporary}.items()},
-        tuple(_decode_bytes(document) for document in admission),
-        tuple(_parse_contact(contact) for contact in contacts),
-        _parse_profile(optional.get("card", {})),
-        read_devices(optional.get("statics", [])),
-        overlap,
-        former,
-        *_parse_restored(optional.get("restored")),
-        _unpack_list(optional.get("deadSince"), _FAILURE_TIME, "dead members"),
-        _unpack_list(optional.get("expiredDevices"), _EXPIRY, "expired devices"),
-        _parse_endpoints(optional.get("knownAt", [])),
-        tuple(prefix for (prefix,) in _unpack_list(optional.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")),
+        name=name,
+        root=_decode_bytes(root, KEY_BYTES),
+        interface=interface,
+        listen_port=port,
+        keys={stem: _decode_bytes(key, KEY_BYTES) for stem, key in {**keys, **rotation_keys}.items()},
+        admission=tuple(_decode_bytes(document) for document in admission),
+        contacts=tuple(_parse_contact(contact) for contact in contacts),
+        profile=_parse_profile(optional.get("card", {})),
+        statics=read_devices(optional.get("statics", [])),
+        planned_overlap=overlap,
+        former=former,
+        restored=restored,
+        stale=stale,
+        dead_since=_unpack_list(optional.get("deadSince"), _FAILURE_TIME, "dead members"),
+        expired_devices=_unpack_list(optional.get("expiredDevices"), _EXPIRY, "expired devices"),
+        known_at=_parse_endpoints(optional.get("knownAt", [])),
+        witnessed_deaths=tuple(prefix for (prefix,) in observed_failures),
     )
 
 

@@ -52,7 +52,7 @@ _UNUSABLE_KEY_CODES = ("key-file-missing", "key-file-damaged")
 
 
 class MeshFolder:
-    """`path` ends in the mesh's id. Every method may raise `OSError`, and the `LocalError`s of `keyfiles`."""
+    """The folder of one mesh, named after its id. Methods may raise `OSError` and the `LocalError`s of `keyfiles`."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -63,7 +63,8 @@ class MeshFolder:
         return self._description.is_file()
 
     def read(self, problems: list[Problem]) -> StoredMesh:
-        """The mesh without its documents. A damaged root or admin key is only added to `problems`.
+        """Complete an interrupted save, and read the mesh without its documents. A damaged root or admin key is only
+        added to `problems`.
 
         Raises `ValueError` if the mesh is unfinished or damaged, and `LocalError` (`mesh-newer`).
         """
@@ -77,8 +78,8 @@ class MeshFolder:
             raise ValueError(error.problem.message) from error
         if x25519_public(wireguard) != description.keys["wireguard"]:
             raise ValueError("wireguard.key is not the key that mesh.json names")
-        planned = self._read_temporary_key("planned", description.keys)
-        former = self._read_temporary_key("former", description.keys)
+        planned = self._read_rotation_key("planned", description.keys)
+        former = self._read_rotation_key("former", description.keys)
         return StoredMesh(
             self.path.name,
             description.name,
@@ -104,7 +105,7 @@ class MeshFolder:
             manifest=self._read_manifest(),
         )
 
-    def _read_temporary_key(self, stem: str, public_keys: Mapping[str, bytes]) -> Secret | None:
+    def _read_rotation_key(self, stem: str, public_keys: Mapping[str, bytes]) -> Secret | None:
         """A planned or former key. The mesh works without it, so a damaged one is treated as missing."""
         secret = _read_key(self.path / f"{stem}.key") if stem in public_keys else None
         return secret if secret is not None and x25519_public(secret) == public_keys[stem] else None
@@ -125,7 +126,7 @@ class MeshFolder:
         except FileNotFoundError:
             return Manifest()
         except (msgspec.DecodeError, UnicodeDecodeError):
-            # It may have recorded a loss.
+            # The unreadable manifest may have recorded that documents were lost.
             return Manifest(was_damaged=True)
 
     def write_manifest(self, manifest: Manifest) -> None:
@@ -138,7 +139,6 @@ class MeshFolder:
         return self.is_mesh() and bool(self._signing_key_files()) and not has_copy
 
     def has_root_without_copy(self) -> bool:
-        """Whether this mesh has a root key that is nowhere else."""
         return self.has_keys_without_copy() and (self.path / "root.key").exists()
 
     def recover(self) -> bool:
@@ -176,7 +176,8 @@ class MeshFolder:
 
     def set_aside(self, reason: str) -> Problem | None:
         """Rename a damaged folder, and return the problem. The remains of an unfinished join or removal are deleted."""
-        if not self._signing_key_files() and not set(os.listdir(self.path)) >= {"mesh.json", "wireguard.key"}:
+        is_complete = {"mesh.json", "wireguard.key"} <= set(os.listdir(self.path))
+        if not is_complete and not self._signing_key_files():
             self.remove()
             return None
         new_path = self._rename("damaged")
@@ -193,10 +194,8 @@ class MeshFolder:
             self.remove()
             return None
         kept = self._rename("left")
-        for stem in ("wireguard", *ROTATION_KEYS):
-            for suffix in (".key", ".key.next"):
-                (kept / f"{stem}{suffix}").unlink(missing_ok=True)
-        (kept / MANIFEST).unlink(missing_ok=True)
+        for name in (*_key_file_names("wireguard", *ROTATION_KEYS), MANIFEST):
+            (kept / name).unlink(missing_ok=True)
         sync_folder(kept)
         return kept
 
@@ -205,14 +204,13 @@ class MeshFolder:
         a crash leaves of it."""
         self._description.unlink(missing_ok=True)
         sync_folder(self.path)
-        for stem in ("root", "admin"):
-            for suffix in (".key", ".key.next"):
-                (self.path / f"{stem}{suffix}").unlink(missing_ok=True)
+        for name in _key_file_names("root", "admin"):
+            (self.path / name).unlink(missing_ok=True)
         rmtree(self.path)
         sync_folder(self.path.parent)
 
     def _read_description(self) -> Description:
-        """The contents of `mesh.json`. Raises `ValueError` if it is missing or damaged."""
+        """Raises `ValueError` if `mesh.json` is missing or damaged."""
         try:
             with open(self._description, "rb") as file:
                 data = file.read(MAX_DESCRIPTION_BYTES + 1)
@@ -237,9 +235,7 @@ class MeshFolder:
                 sync_folder(self.path)
 
     def _signing_key_files(self) -> set[str]:
-        """The names of the files in this folder that hold a root or admin key."""
-        names = {f"{stem}.key{suffix}" for stem in ("root", "admin") for suffix in ("", ".next")}
-        return set(os.listdir(self.path)) & names
+        return set(os.listdir(self.path)).intersection(_key_file_names("root", "admin"))
 
     def _rename(self, reason: str) -> Path:
         """Give the folder a name under which it is not loaded. Returns its new path."""
@@ -249,6 +245,10 @@ class MeshFolder:
         os.rename(self.path, new_path)
         sync_folder(self.path.parent)
         return new_path
+
+
+def _key_file_names(*stems: str) -> list[str]:
+    return [f"{stem}{suffix}" for stem in stems for suffix in (".key", ".key.next")]
 
 
 def _read_key(path: Path, problems: list[Problem] | None = None) -> Secret | None:

@@ -53,6 +53,7 @@ from smeg.problems.members import REPLACED_BY_RESTORE
 from smeg.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
+_NODE_KEYS = ("identity.key", "curve.key")
 _DAMAGED_FOLDER = re.compile(r"([a-z2-7]{1,63})\.damaged-\d+")
 
 
@@ -99,11 +100,10 @@ class Store:
             if self._was_replaced_by_restore():
                 # A machine restored from this node's backup has the keys now, and no remaining mesh needs them.
                 has_meshes = False
-                for name in ("identity.key", "curve.key"):
+                for name in _NODE_KEYS:
                     (self._folder / name).unlink(missing_ok=True)
             may_be_cloned = self._keys_may_be_cloned()
-            identity = self._read_or_create_key(self._folder / "identity.key", has_meshes, may_be_cloned)
-            curve = self._read_or_create_key(self._folder / "curve.key", has_meshes, may_be_cloned)
+            identity, curve = (self._read_or_create_key(name, has_meshes, may_be_cloned) for name in _NODE_KEYS)
             is_new_database = self._documents.open()
             if is_new_database and has_meshes:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
@@ -149,7 +149,7 @@ class Store:
         self._existing_folder(mesh).write_manifest(manifest)
 
     def take_problems(self) -> tuple[Problem, ...]:
-        """The damage that was found, and moved aside, since the last call or `load`."""
+        """The problems for database damage that was found since the last call or `load`."""
         return self._documents.take_problems()
 
     def save_mesh(self, mesh: StoredMesh) -> None:
@@ -225,12 +225,10 @@ class Store:
         return write_archive(self._folder, self._documents)
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None:
-        """Record that a backup has the keys of these meshes."""
         for mesh in meshes:
             write_file(self._existing_folder(mesh).path / BACKED_UP, b"", PRIVATE_FILE)
 
     def mark_root_exported(self, mesh: str) -> None:
-        """Record that the user has exported the root key of this mesh to a file."""
         write_file(self._existing_folder(mesh).path / EXPORTED, b"", PRIVATE_FILE)
 
     def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
@@ -283,17 +281,18 @@ class Store:
 
     def _was_replaced_by_restore(self) -> bool:
         """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
-        meshes = any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json"))
-        return not meshes and any(
-            ended.problem.code == REPLACED_BY_RESTORE.code for ended in read_ended_meshes(self._folder)
-        )
+        if any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json")):
+            return False
+        return any(ended.problem.code == REPLACED_BY_RESTORE.code for ended in read_ended_meshes(self._folder))
 
     def _keys_may_be_cloned(self) -> bool:
         """Whether no mesh needs the keys, and other machines may have the same ones."""
-        return all(".left-" in name for name in os.listdir(self._meshes)) and not is_last_host(self._folder)
+        has_left_all = all(".left-" in name for name in os.listdir(self._meshes))  # See `MeshFolder.retire`.
+        return has_left_all and not is_last_host(self._folder)
 
-    def _read_or_create_key(self, path: Path, has_meshes: bool, may_be_cloned: bool) -> Secret:
+    def _read_or_create_key(self, name: str, has_meshes: bool, may_be_cloned: bool) -> Secret:
         """A missing key is an error if there are meshes: their certificates name the old key."""
+        path = self._folder / name
         if os.path.lexists(path) or has_meshes:
             secret = read_secret(path)
             if not may_be_cloned:
@@ -334,6 +333,6 @@ class Store:
 
 def _check_sizes(documents: Iterable[bytes]) -> None:
     for document in documents:
-        if not 0 < len(document) <= MAX_REMOVE:
+        if not 0 < len(document) <= MAX_REMOVE:  # A REMOVE document is the largest kind.
             message = f"a document of {len(document)} bytes cannot be saved: the limit is {MAX_REMOVE}"
             raise LocalError("mesh-invalid", message, "split it")

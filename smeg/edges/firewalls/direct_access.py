@@ -110,17 +110,18 @@ def _dropped_destinations(rules: Iterable[_Rule], interface: str) -> Iterator[Ne
 def _problem(
     listings: Iterable[str], interfaces: Iterable[str], networks: Iterable[Network], destinations: Iterable[Network]
 ) -> Problem:
-    addresses = list(dict.fromkeys(str(each[0] if each.num_addresses == 1 else each) for each in destinations))
+    addresses = list(dict.fromkeys(map(_address_or_prefix, destinations)))
     more = f" and {len(addresses) - MAX_SHOWN} more" if len(addresses) > MAX_SHOWN else ""
     subnets = tuple(dict.fromkeys(map(str, networks)))
-    shared = ", ".join(subnets)
     commands = ", ".join(f"`{each}`" for each in dict.fromkeys(listings))
-    message = (
-        f"the firewall drops the packets of members for {', '.join(addresses[:MAX_SHOWN])}{more} in {shared} before "
-        f"routing (see {commands})"
-    )
+    shown = f"{', '.join(addresses[:MAX_SHOWN])}{more} in {', '.join(subnets)}"
+    message = f"the firewall drops the packets of members for {shown} before routing (see {commands})"
     problem = CONTAINERS_BLOCKED.problem(message, interfaces=":".join(dict.fromkeys(interfaces)))
     return BlockedSubnets(problem.code, problem.message, problem.hint, subnets)
+
+
+def _address_or_prefix(network: Network) -> str:
+    return str(network.network_address if network.num_addresses == 1 else network)
 
 
 def _list_command(chain: FilterChain) -> str:

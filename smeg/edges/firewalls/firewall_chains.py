@@ -69,7 +69,6 @@ class FilterChain(Struct, frozen=True):
 
     @property
     def drops(self) -> bool:
-        """Whether it drops any packets."""
         return self.policy == "drop" or any(_DROPS.search(text) for text in self.reachable_rules)
 
     @property
@@ -92,8 +91,8 @@ class FilterChain(Struct, frozen=True):
 
     @property
     def writable_view(self) -> FilterChain:
-        """The chain as the tool sees it that can safely add any rule. Without iptables, as in a container, nft lists
-        the host's iptables chains, but a `ct state` rule from nft would make them unreadable for iptables."""
+        """The chain, attributed to the tool that can safely add rules to it. Without iptables, as in a container, nft
+        lists the host's iptables chains, but a `ct state` rule from nft would make them unreadable for iptables."""
         table, _, name = self.name.rpartition(" ")
         program = {"ip filter": "iptables", "ip6 filter": "ip6tables"}.get(table)
         if program and name in ("FORWARD", "INPUT") and (self._mentions('"xt"') or self.manager in ("Docker", "ufw")):
@@ -116,16 +115,7 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
     chains: list[FilterChain] = []
     unreadable: list[str] = []
     iptables_tables = set()
-    seen: set[tuple[str, int]] = set()
-    for program, family in ((name, family) for name, family in _IPTABLES if family in families):
-        path = find_program(f"{program}-save")
-        if path is None or (program.endswith("-legacy") and not has_legacy_table(family, "filter")):
-            continue
-        # `iptables` may be a link to `iptables-legacy`.
-        variant = os.path.realpath(path), family
-        if variant in seen:
-            continue
-        seen.add(variant)
+    for program, family, path in _installed_iptables(families):
         listing = run([path, "-t", "filter"])
         if not listing.worked:
             unreadable.append(listing.error)
@@ -142,16 +132,29 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
     return [chain for chain in chains if chain.hook in hooks], unreadable
 
 
+def _installed_iptables(families: Collection[int]) -> Iterator[tuple[str, int, str]]:
+    """Yield the name, the family and the path of the `-save` command for each variant of iptables that is in use."""
+    seen: set[tuple[str, int]] = set()
+    for program, family in _IPTABLES:
+        path = find_program(f"{program}-save") if family in families else None
+        if path is None or (program.endswith("-legacy") and not has_legacy_table(family, "filter")):
+            continue
+        # `iptables` may be a link to `iptables-legacy`.
+        if (variant := (os.path.realpath(path), family)) not in seen:
+            seen.add(variant)
+            yield program, family, path
+
+
 def listings_of_dropping_chains(hook: str, families: Collection[int]) -> list[str]:
     """The commands that list the readable chains which can drop packets of these families at this hook."""
     chains, _ = read_filters((hook,), families)
-    return [
-        shlex.join(
-            ["nft", "list", "chain", *each.name.split()] if each.program == "nft" else [each.program, "-S", each.name]
-        )
-        for each in chains
-        if each.drops
-    ]
+    return [shlex.join(_list_command(chain)) for chain in chains if chain.drops]
+
+
+def _list_command(chain: FilterChain) -> list[str]:
+    return (
+        ["nft", "list", "chain", *chain.name.split()] if chain.program == "nft" else [chain.program, "-S", chain.name]
+    )
 
 
 def read_prerouting_chains() -> tuple[list[FilterChain], list[str]]:
@@ -252,7 +255,7 @@ def _read_iptables(program: str, saved: str) -> Iterator[FilterChain]:
             comment = _COMMENT.search(line)
             rules[line.split()[1]].append(FilterRule(line, (comment[1] or comment[2]) if comment else ""))
     for name, policy in policies.items():
-        if policy != "-":
+        if policy != "-":  # Only base chains have a policy.
             reachable_rules = _reachable_rules(name, rules, str)
             yield FilterChain(program, name, name.lower(), policy.lower(), tuple(rules[name]), reachable_rules)
 

@@ -21,8 +21,6 @@ _NAMES_INTERFACE = re.compile(r'"iif(name)?"| -i ')
 
 
 class AcceptRule(Struct, frozen=True):
-    """One rule that accepts packets."""
-
     comment: str
     in_interface: str = ""
     out_interface: str = ""
@@ -78,7 +76,7 @@ class RuleChange(Struct, frozen=True):
     def command(self) -> list[str]:
         if self.program == "nft":
             return ["nft", " ".join([self.action, "rule", self.chain, *self.words])]
-        return [self.program, "-w", "4", self.action, self.chain, *self.words]
+        return [self.program, "-w", "4", self.action, self.chain, *self.words]  # Wait up to 4 s for the lock.
 
 
 def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
@@ -98,7 +96,6 @@ def added_rules(chain: FilterChain) -> list[FilterRule]:
 
 
 def interface_of(rule: FilterRule) -> str:
-    """The mesh interface for which one of smegmesh's rules was made."""
     return rule.comment.removeprefix(COMMENT_PREFIX).partition(" ")[0]
 
 
@@ -144,12 +141,13 @@ def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]
         yield AcceptRule(f"{name} out", interface)
         # For `untracked` networks, smegmesh's own table drops all but replies, so no conntrack rule is needed here.
         if opening.untracked and chain.writable_view != chain:
-            yield from (AcceptRule(f"{name} answers of {each}", "", interface, each) for each in opening.untracked)
+            for network in opening.untracked:
+                yield AcceptRule(f"{name} answers of {network}", out_interface=interface, source=network)
         else:
-            yield AcceptRule(f"{name} answers", "", interface, established=True)
+            yield AcceptRule(f"{name} answers", out_interface=interface, established=True)
     for network in opening.behind:  # Shared subnets, whose hosts may connect into the mesh.
         if network.prefixlen:
-            yield AcceptRule(f"{name} from {network}", "", interface, network)
+            yield AcceptRule(f"{name} from {network}", out_interface=interface, source=network)
 
 
 def _input_rules(opening: Opening) -> Iterator[AcceptRule]:

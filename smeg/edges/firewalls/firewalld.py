@@ -51,15 +51,18 @@ class Policy:
         Rich rules have no comments, so leftovers are removed only if no other daemon runs on this host (`is_alone`)."""
         needed = {opening: rules_for(opening, openings) for opening in openings}
         wanted = list(dict.fromkeys(rule for rules in needed.values() for rule in rules)) if manage else []
-        present, error = self._set_rules(set(wanted[:_MAX_RULES]), manage and is_alone)
+        present, error = self._set_rules(set(wanted[:_MAX_RULES]), remove_unknown=manage and is_alone)
         self._missing = {opening: [rule for rule in rules if rule not in present] for opening, rules in needed.items()}
-        interfaces = sorted({opening.interface for opening, rules in needed.items() if rules})
-        zoneless = [interface for interface in interfaces if not _is_in_zone(interface)]
-        # firewalld 2 applies policies only between interfaces that were added to a zone.
-        failures = {each: _add_to_zone(each) for each in zoneless} if manage else {}
-        still_zoneless = [each for each in zoneless if not manage or failures[each]]
-        self._without_zone = set(still_zoneless) if still_zoneless and _requires_explicit_zones() else set()
-        return error or next(filter(None, failures.values()), "")
+        zone_error = self._ensure_zones({opening.interface for opening, rules in needed.items() if rules}, manage)
+        return error or zone_error
+
+    def _ensure_zones(self, interfaces: Collection[str], manage: bool) -> str:
+        """firewalld 2 applies policies only between interfaces that were added to a zone. Returns the first error."""
+        zoneless = [interface for interface in sorted(interfaces) if not _is_in_zone(interface)]
+        errors = {each: error for each in zoneless if (error := _add_to_zone(each))} if manage else {}
+        still_zoneless = set(errors if manage else zoneless)
+        self._without_zone = still_zoneless if still_zoneless and _requires_explicit_zones() else set()
+        return next(iter(errors.values()), "")
 
     def commands_for_user(self, opening: Opening) -> list[str]:
         """The commands that add permanently what the last `ensure` has left missing for an opening."""
@@ -73,7 +76,7 @@ class Policy:
         """Returns the rules that the policy has afterwards, and an error message."""
         listing = [f"--policy={POLICY}", "--list-rich-rules"]
         listed = run(["firewall-cmd", *listing], timeout=_COMMAND_TIMEOUT)
-        if not listed.worked:
+        if not listed.worked:  # The policy does not exist yet.
             if not wanted:
                 return set(), ""
             if error := _create_policy():
@@ -206,8 +209,8 @@ def _has_unsaved_changes() -> bool:
         listings = list(pool.map(partial(run, timeout=_COMMAND_TIMEOUT), commands))
     if not all(listing.worked for listing in listings):
         return True
-    settings = [_parse_settings(listing.output) for listing in listings]
-    pairs = zip(settings[::2], settings[1::2], strict=True)
+    zones, saved_zones, policies, saved_policies = (_parse_settings(listing.output) for listing in listings)
+    pairs = (zones, saved_zones), (policies, saved_policies)
     return any(permanent.get(name) != each for running, permanent in pairs for name, each in running.items())
 
 

@@ -51,6 +51,11 @@ class _Request(Struct, frozen=True):
     def is_empty(self) -> bool:
         return not _needs_rules(self.openings)
 
+    @property
+    def foreign_interfaces(self) -> frozenset[str]:
+        """The mesh interfaces of other daemons on this host."""
+        return self.existing - self.interfaces
+
 
 def _needs_rules(openings: Collection[Opening]) -> bool:
     """Whether there is traffic between members, to outside networks, from shared subnets, or for DNS."""
@@ -150,14 +155,17 @@ class Firewalls:
         if are_handles_valid:
             for chain, change in obsolete:
                 self._run_change(chain, change)
+        self._update_firewalld(request)
+        return are_handles_valid
+
+    def _update_firewalld(self, request: _Request) -> None:
+        for_meshes = [each for each in request.openings if each != FOR_CONTAINERS]
         for chain in filter(_is_blocking_firewalld, self._chains):
             # firewall-cmd is slow, and firewalld logs an error when it is asked for a policy that it does not have.
-            for_meshes = [each for each in request.openings if each != FOR_CONTAINERS]
             if _needs_rules(for_meshes) or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
-                is_alone = request.existing <= request.interfaces
+                is_alone = not request.foreign_interfaces
                 if error := self._policy.ensure(for_meshes, request.manage, is_alone):
                     self._errors[chain.program, chain.name] = error
-        return are_handles_valid
 
     def _run_change(self, chain: FilterChain, change: RuleChange) -> None:
         error = _change_directly(change) if change.program == "nft" else _change_iptables(change)
@@ -193,6 +201,7 @@ def _change_directly(change: RuleChange) -> str:
 
 
 def _change_in_helper(change: RuleChange) -> str:
+    # The words alternate between an option and its value.
     options = [" ".join(change.words[at : at + 2]) for at in range(0, len(change.words), 2)]
     try:
         return root_helper.ask(ChangeIptables(change.program, change.action, change.chain, options), str, TIMEOUT)
@@ -217,7 +226,6 @@ def _missing_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
 def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request) -> Iterator[RuleChange]:
     """The changes that remove smegmesh's obsolete rules from a chain."""
     needed = {rule.comment for opening in wanted for rule in needed_rules(chain, opening)}
-    other_daemons = request.existing - request.interfaces
     for rule in added_rules(chain):
-        if rule.comment not in needed and interface_of(rule) not in other_daemons:
+        if rule.comment not in needed and interface_of(rule) not in request.foreign_interfaces:
             yield deletion(chain, rule)

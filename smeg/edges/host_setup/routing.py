@@ -48,7 +48,8 @@ class HostRouting:
         """Make the kernel match `plan`, for this daemon's mesh `interfaces`. Additions precede removals (make before
         break). A step that fails does not stop the others. Returns the problems."""
         self._problems = []
-        if any(route.interface == SINK_INTERFACE for route in plan.routes):
+        needs_sink = any(route.interface == SINK_INTERFACE for route in plan.routes)
+        if needs_sink:
             with self._collect_errors():
                 self._ensure_sink_interface()
         indexes = {name: index for index, name in socket.if_nameindex()}
@@ -56,7 +57,7 @@ class HostRouting:
         foreign = {index for name, index in indexes.items() if name.startswith(MESH_PREFIX) and name not in interfaces}
         with self._collect_errors():
             self._set_routes_and_rules(plan, indexes, foreign)
-        if SINK_INTERFACE in indexes and not any(route.interface == SINK_INTERFACE for route in plan.routes):
+        if SINK_INTERFACE in indexes and not needs_sink:
             with self._collect_errors():
                 self._ip.remove_link(indexes[SINK_INTERFACE])
         return tuple(self._problems)

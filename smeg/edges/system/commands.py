@@ -27,7 +27,6 @@ class CommandResult(Struct, frozen=True):
 
 
 def find_program(program: str) -> str | None:
-    """The path of a program, or None if it is not installed."""
     return shutil.which(program, path=os.environ.get("PATH", "") + SBIN)
 
 

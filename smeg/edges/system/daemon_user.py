@@ -40,7 +40,6 @@ class User(NamedTuple):
 
 
 def daemon_user() -> User | None:
-    """None if this host does not have the user."""
     try:
         entry = pwd.getpwnam(USER_NAME)
     except KeyError:
@@ -79,7 +78,6 @@ def trusted_config_files(root: bool) -> tuple[Path, ...]:
 
 
 def own_capabilities(numbers: Mapping[str, int]) -> list[str]:
-    """The names of those capabilities that this process has."""
     found = re.search(r"^CapEff:\s*(\w+)", read_kernel_file("/proc/self/status"), re.MULTILINE)
     return [name for name, number in numbers.items() if found and int(found[1], 16) >> number & 1]
 

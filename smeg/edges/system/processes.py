@@ -46,7 +46,6 @@ def arguments_of(pid: int) -> list[str]:
 
 
 def path_option(arguments: list[str], option: str) -> Path | None:
-    """The value of an option in a command line."""
     pairs = (*pairwise(arguments), *(word.partition("=")[::2] for word in arguments))
     return next((Path(value) for name, value in pairs if name == option and value), None)
 

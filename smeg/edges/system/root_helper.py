@@ -71,7 +71,6 @@ def connect_after_exec() -> bool:
 
 
 def wait_for_exit() -> None:
-    """Block until the helper has exited."""
     assert _connection is not None, "only a daemon with a helper waits"
     with suppress(ConnectionError):
         _connection.recv(1)

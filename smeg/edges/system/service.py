@@ -49,8 +49,7 @@ _EXIT_EXEC = "203"
 _TIMEOUT = 60.0
 _ERROR_AND_HINT = re.compile(r"^error: (.+?)(?:\nhint: ([^\n]+))?\s*\Z", re.DOTALL | re.MULTILINE)
 _JOB = re.compile(r"^ *\d+ +(\S+) +\S+ +(running|waiting)", re.MULTILINE)
-_MAX_LOG = 1024 * 1024
-"""In bytes. If the log is larger, the next start begins a new one."""
+_MAX_LOG = 1024 * 1024  # In bytes. If the log is larger, the next start begins a new one.
 
 
 def executable_path(name: str = NAME) -> Path:
@@ -64,9 +63,8 @@ def executable_path(name: str = NAME) -> Path:
 
 def unit_text(name: str = NAME) -> str:
     """The unit for systemd, with the path of this installation's program."""
-    return re.sub(
-        rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(executable_path(found[1])), _shipped_text(f"{name}.service")
-    )
+    shipped = _shipped_text(f"{name}.service")
+    return re.sub(rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(executable_path(found[1])), shipped)
 
 
 def _shipped_text(file: str) -> str:
@@ -150,7 +148,10 @@ class Systemd:
 
     def _unit_file(self) -> str:
         """The path of the unit file that systemd uses; empty if it has none."""
-        return _systemctl_output("show", "--property=FragmentPath", "--value", self._unit)
+        return self._property("FragmentPath")
+
+    def _property(self, name: str) -> str:
+        return _systemctl_output("show", f"--property={name}", "--value", self._unit)
 
     def _install_units(self) -> None:
         # Where /etc is read-only, no user can be added, and the daemon stays root.
@@ -172,13 +173,13 @@ class Systemd:
     def startup_failure(self) -> Problem | None:
         """Why the service failed to start; None while it may still start."""
         # After a failure, systemd restarts the service again and again.
-        if _systemctl_output("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
+        if self._property("SubState") not in ("failed", "auto-restart"):
             return None
-        if _systemctl_output("show", "--property=ExecMainStatus", "--value", self._unit) == _EXIT_EXEC and (
-            hidden := hidden_from_service(self._name, [executable_path(self._name), Path(sys.executable)])
-        ):
+        could_not_execute = self._property("ExecMainStatus") == _EXIT_EXEC
+        executables = (executable_path(self._name), Path(sys.executable)) if could_not_execute else ()
+        if hidden := hidden_from_service(self._name, executables):
             return hidden
-        invocation = _systemctl_output("show", "--property=InvocationID", "--value", self._unit)
+        invocation = self._property("InvocationID")
         # The journal may not have read the service's last lines yet.
         _run(("journalctl", "--sync"))
         output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
@@ -228,9 +229,8 @@ class Background:
                     start_new_session=True,
                 )
         except OSError as error:
-            raise LocalError(
-                "log-failed", f"cannot write {self._file}: {error.strerror}", "free some disk space"
-            ) from error
+            message = f"cannot write {self._file}: {error.strerror}"
+            raise LocalError("log-failed", message, "free some disk space") from error
 
     def restart(self) -> None:
         """SIGUSR1 stops the daemon, and leaves the tunnels and routes for its successor."""
@@ -286,7 +286,6 @@ Service = Systemd | Background
 
 
 def service(control: Path, log: Path) -> Service:
-    """The service manager that runs smeg-node on this machine."""
     return Systemd() if _systemd_runs() else Background(control, log)
 
 
@@ -295,7 +294,6 @@ def _systemd_runs() -> bool:
 
 
 def api_service() -> Systemd | None:
-    """The service manager for smeg-api; None if there is none."""
     return Systemd(API) if _systemd_runs() else None
 
 
@@ -328,8 +326,8 @@ def add_to_group(user: str, group: str) -> bool:
     except KeyError:
         raise LocalError("no-such-user", f"this machine has no user {user}", "give the name of a user") from None
     is_new_group = all(each.gr_name != group for each in grp.getgrall())
-    create = ["groupadd", "--system", group]
-    for command in (*([create] if is_new_group else []), ["usermod", "--append", "--groups", group, user]):
+    create, add = ["groupadd", "--system", group], ["usermod", "--append", "--groups", group, user]
+    for command in [create, add] if is_new_group else [add]:
         if error := run(command, timeout=_TIMEOUT).error:
             hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
             raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
@@ -357,9 +355,8 @@ def _systemctl(*argv: str) -> None:
     process = _run(("systemctl", *argv))
     if process.returncode:
         output = " ".join(process.stderr.split()) or f"exit status {process.returncode}"
-        raise LocalError(
-            "systemctl-failed", f"systemctl {' '.join(argv)} failed: {output}", "see `journalctl --catalog`"
-        )
+        message = f"systemctl {' '.join(argv)} failed: {output}"
+        raise LocalError("systemctl-failed", message, "see `journalctl --catalog`")
 
 
 def _systemctl_output(*argv: str) -> str:
@@ -377,8 +374,9 @@ def _run(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
 
 
 def timeout_error(command: Sequence[str], listed_jobs: str) -> LocalError:
-    """A job waits for those of the units that are ordered before it. smeg-node follows network-online.target, for
-    which systemd-networkd-wait-online.service waits two minutes if a link is not fully configured."""
+    """Explain a timeout by the queued jobs: a job waits for the units ordered before it. smeg-node follows
+    network-online.target, for which systemd-networkd-wait-online.service waits two minutes if a link is not fully
+    configured."""
     message = f"`{' '.join(command)}` did not finish within {_TIMEOUT:g} s"
     states = dict(_JOB.findall(listed_jobs))
     unit, running = command[-1], [name for name, state in states.items() if state == "running"]

@@ -33,7 +33,6 @@ _MAX_DRAINED = 64
 
 
 def family_of(host: str) -> socket.AddressFamily:
-    """The family of a literal address."""
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 

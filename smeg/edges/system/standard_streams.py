@@ -48,7 +48,7 @@ def drop_unwritten() -> None:
 
 @contextmanager
 def exit_on_output_error() -> Iterator[None]:
-    """Exit without a traceback when its output cannot be written."""
+    """Exit without a traceback if standard output or standard error cannot be written."""
     try:
         yield
     except OSError as error:
@@ -59,8 +59,8 @@ def exit_on_output_error() -> Iterator[None]:
 
 
 class OutputFiles:
-    """The files to which standard output and standard error are redirected. Tools such as logrotate move them away and
-    expect the next lines in new files."""
+    """Reopens the files to which standard output and standard error are redirected, after logrotate has moved them.
+    The constructor records their paths, and switches both descriptors to append mode."""
 
     def __init__(self) -> None:
         self._paths: dict[int, str] = {}

@@ -188,7 +188,7 @@ class AddJob:
         token = self._local.ask(INVITE({**self._request.admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via}))
         up = None
         try:
-            up = self._run_up("-", token["token"])
+            up = self._run_up("-", token=token["token"])  # "-" reads the token from standard input.
         except LocalError as error:
             if forwarded is None and error.problem.code == "no-answer":
                 message = f"its sshd refuses to forward a port, and it reaches no member: {error.problem.message}"
@@ -211,7 +211,6 @@ class AddJob:
             self._progress("its token is cancelled")
 
     def _local_gossip_endpoint(self) -> Endpoint:
-        """Where this machine's daemon listens."""
         host = "127.0.0.1"
         # The default `*` does not parse as an address. It and an unreadable configuration both fall back to loopback.
         with suppress(LocalError, ValueError):
@@ -224,8 +223,7 @@ class AddJob:
         run_up = partial(self._machine.cli, _UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
         address = self._public_endpoint()
         try:
-            # Let this machine ping first. Its NAT would drop the new node's ping, and the tunnel would fall back to
-            # TCP.
+            # This machine pings first. Its NAT would drop the new node's ping, and the tunnel would fall back to TCP.
             up = run_up("--no-ping", *([f"--public-endpoint={address}"] if address else []))
         except LocalError as error:
             if error.problem.code != "usage":
@@ -249,7 +247,8 @@ class AddJob:
             why = "its smegmesh is too old: run `smeg-cli upgrade`" if error.problem.code == "usage" else error
             self._notes.append(f"its IPv4 address is not set to {address}: {why}")
             return False
-        self._notes += [f"its IPv4 address is {up.ipv4}"] if up.ipv4 else []
+        if up.ipv4:
+            self._notes.append(f"its IPv4 address is {up.ipv4}")
         return up.changed
 
     def _status(self) -> _StatusOutput:
@@ -284,7 +283,8 @@ class AddJob:
         """Wait until the new member responds without ssh. Raises `LocalError` with a diagnosis if it does not."""
         dialled = None if self._request.is_for_clients else self._machine.connection.dialled
         dial_error = None if dialled is None else _dial_error(Endpoint(dialled.host, status.gossip.port))
-        stable_for = 0.0 if dialled is not None and dial_error is None else _STABLE_SECONDS
+        is_dialable = dialled is not None and dial_error is None
+        stable_for = 0.0 if is_dialable else _STABLE_SECONDS
         node, last_failure, reason = status.node, time.monotonic(), "the test was interrupted"
         for _ in poll_for(_REPLY_SECONDS + stable_for, _POLL_SECONDS):
             if self._interrupted.is_set():
@@ -292,7 +292,8 @@ class AddJob:
             if failure := why_unreachable(self._local, self._mesh, node):
                 last_failure, reason = time.monotonic(), failure
             elif time.monotonic() >= last_failure + stable_for and (row := find_member(self._local, self._mesh, node)):
-                self._notes += [dial_error] if dial_error else []
+                if dial_error:
+                    self._notes.append(dial_error)
                 return row
         observation = f"it has joined, but {reason}" + (f"; {dial_error}" if dial_error else "")
         local = convert(self._local.ask(STATUS({"mesh": self._mesh})), DaemonReport)
@@ -302,9 +303,10 @@ class AddJob:
         if self._request.is_for_clients:
             return []
         member = find_member(self._local, self._mesh, remote_status.node)
-        known = [parse_endpoint(member["endpoints"][0]).port] if member and member["endpoints"] else []
-        ports = in_words(peer_ports(remote_status.gossip.port, known or [DEFAULT_WIREGUARD_PORT]))
-        ports += "" if known else ", unless its WireGuard uses another port"
+        endpoints = member["endpoints"] if member else []
+        wireguard_port = parse_endpoint(endpoints[0]).port if endpoints else DEFAULT_WIREGUARD_PORT
+        ports = in_words(peer_ports(remote_status.gossip.port, [wireguard_port]))
+        ports += "" if endpoints else ", unless its WireGuard uses another port"
         return [f"its firewall, and that of its cloud or router, must allow {ports}", *_firewall_advice(up)]
 
     def _final_notes(self, member: MemberRow, up: _UpOutput) -> Iterator[str]:

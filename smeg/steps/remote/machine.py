@@ -133,7 +133,8 @@ class _Failure(Struct):
 
 
 class RemoteMachine:
-    """The constructor runs the installer's read-only `check` over the connection. All methods raise `LocalError`."""
+    """Runs commands on another machine. The constructor runs the installer's read-only `check` there. All methods raise
+    `LocalError`."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -293,4 +294,4 @@ def _script_error(code: str, summary: str, output: Output) -> LocalError:
 
 
 def _on_that_machine(hint: str) -> str:
-    return hint and f"on that machine: {hint}"
+    return f"on that machine: {hint}" if hint else ""

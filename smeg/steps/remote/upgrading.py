@@ -40,7 +40,6 @@ class Outcome(NamedTuple):
 
 
 def skip_reason(member: MemberRow) -> str | None:
-    """Why a member is skipped without logging in, or None."""
     if member["self"]:
         return "it is this machine"
     if member["ephemeral"]:
@@ -86,8 +85,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
 class Upgrader:
     own: LocalNode  # The daemon on this machine.
     builds: Builds
-    mesh: str
-    """The id of the mesh."""
+    mesh: str  # The id of the mesh.
     log_in: Callable[[MemberRow], Connection]
     ask_password: AskPassword
     dry_run: bool
@@ -96,7 +94,6 @@ class Upgrader:
         """Raises `SmegError` for a failure that must stop the rollout to further members."""
         if reason := skip_reason(member):
             return Outcome("skipped", reason)
-        node = member["node"]
         try:
             connection = self.log_in(member)
         except LocalError as error:
@@ -104,7 +101,7 @@ class Upgrader:
                 return Outcome("unreachable", error.problem.message)
             raise
         with closing(connection):
-            return self.upgrade_machine(RemoteMachine(connection), node, progress)
+            return self.upgrade_machine(RemoteMachine(connection), member["node"], progress)
 
     def upgrade_machine(self, machine: RemoteMachine, node: str, progress: Progress) -> Outcome:
         """The part of `upgrade` that follows the login."""
