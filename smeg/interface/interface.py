@@ -61,7 +61,7 @@ class Interface:
         self._is_as_planned = False
         """Whether the cached peers are the `planned` ones. Then only the peers that a plan changes are compared."""
         self.needs_plan = False
-        """Whether peers have to be reset, or a failure has left the interface in an unknown state."""
+        """Whether peers have to be reset, or a change outside `apply` has failed. Its caller retries `apply` itself."""
         self._to_reset: set[bytes] = set()
         self._keepalive_counts = Counter[bytes]()
         self.operation_counts = Counter(dict.fromkeys(KINDS.values(), 0))
