@@ -162,7 +162,7 @@ class WireGuardDeviceActor(Actor):
         awaits_pre_down = self._hooks.try_start(Hook.PRE_DOWN, now) if self._interface.is_open else False
         if not awaits_pre_down:
             self._take_down(now)
-        # `settle` has to poll the hooks, even if the next message is `Stop`.
+        # `settle` (the deferred work) has to poll the hooks, even if the next message is `Stop`.
         self._deadline = now
 
     def _take_down(self, now: float) -> None:

@@ -1,8 +1,7 @@
 """Signs the admin documents other than plain evictions. `removes.py` defines their types, and parses them.
 
 To *seal* is to serialise and sign. In all functions, `by` is the signing admin's certificate, `seed` its secret key,
-and `at` the time in seconds since 1970. Where there is no `at`, `serial` is that time. The root key can sign admin
-changes too, under `root_certificate`.
+and `at` (or else `serial`) the Unix time. The root key can sign admin changes too, under `root_certificate`.
 """
 
 from __future__ import annotations
@@ -98,6 +97,7 @@ def confirmation_part(node: NodeKey) -> int:
 def seal_history_list(
     mesh: str, by: Document, seed: Secret, part: int, serial: int, entries: Iterable[bytes]
 ) -> Document:
+    """List ids of audit log entries, so that members notice if one is withheld."""
     fields = admin_fields(history_list_key(node_key(seed), part), serial, by, entries)
     return seal(Kind.REMOVE, mesh, {"at": serial, **fields}, seed)
 

@@ -14,7 +14,7 @@ from hashlib import blake2b
 from smeg.documents.keys import NodeKey, Secret, node_key
 
 HISTORY_LISTS = 16
-"""Lists of history entries that an admin keeps. Each has at most `MAX_LIST_ENTRIES` entries."""
+"""The signed lists of audit log entry ids that an admin keeps. Each has at most `MAX_LIST_ENTRIES` entries."""
 
 
 def per_admin_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
@@ -29,7 +29,7 @@ def cancellation_key(invite: bytes) -> NodeKey:
 
 
 def forgotten_records_key(records: Iterable[bytes]) -> NodeKey:
-    """The subject of a `ForgottenRecords`. It depends on the list, so no other list replaces it."""
+    """The subject of a `ForgottenRecords` (a list of dead nodes). It depends on the list, so no other replaces it."""
     return _derive_key("smeg-forget", b"".join(sorted(records)))
 
 

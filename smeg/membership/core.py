@@ -13,7 +13,7 @@ Gossip can be lost, so replicas are also reconciled by anti-entropy, called a *r
 transfer (`state_transfer.py`). A node whose database has lost documents fails closed (`recovery.py`). `gc_driver.py`
 garbage-collects the documents of ephemeral members and expired tokens.
 
-Failure detection is not done here. No unverified document is ever sent.
+Failure detection is not done here. No unverified document is ever sent. Hash rings define the gossip topology.
 """
 
 from __future__ import annotations
@@ -124,7 +124,7 @@ class Membership(Scheduled):
         if self._has_others and all(node == self._own for node in self.store.replica.records):
             self._transfer.expect()
         self._rounds.start(now)
-        return list(self.settle(now))
+        return list(self.settle(now))  # Does the deferred work.
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -141,7 +141,7 @@ class Membership(Scheduled):
                 self._admission.credential = credential
                 self._recovery.request_save()
             case m.LivenessChanged():
-                self._offline, self._snapshots.hidden = message.offline, message.hidden
+                self._offline, self._snapshots.hidden = message.offline, message.hidden  # Hidden: offline ephemerals.
                 self._rounds.changed_at = now
             case m.OverloadChanged():
                 self._is_overloaded = message.is_overloaded

@@ -6,7 +6,7 @@ time must be in the past by both this host's clock and the median, and before th
 wrong clock can only delay collection.
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
-monotonic seconds, and all others are seconds since 1970.
+monotonic seconds, and all others are seconds since 1970. A *quarantined* node joined with an overused token.
 """
 
 from __future__ import annotations

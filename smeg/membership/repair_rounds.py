@@ -1,7 +1,7 @@
 """Schedules anti-entropy rounds, and chooses the member with which this node compares its replica.
 
-The partner is usually a gossip neighbour, and sometimes an offline peer: one that is considered dead, or whose daemon
-is down. `repair.py` implements the exchange (a *repair*).
+The partner is usually a gossip neighbour on the hash rings, and sometimes an offline peer: one that is considered dead,
+or whose daemon is down. `repair.py` implements the exchange (a *repair*).
 """
 
 from __future__ import annotations

@@ -81,7 +81,7 @@ class FactsChanged(Struct, frozen=True):
 
 
 class RecordUpkeep(Struct, frozen=True):
-    """New values for the fields `lease_end` (an ephemeral member's expiry) and `tally` of this node's member record."""
+    """New `lease_end` (an ephemeral member's expiry) and `tally` (token use counts) for this node's record."""
 
     mesh: str
     lease_end: int

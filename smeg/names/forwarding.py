@@ -4,7 +4,7 @@ In each class, `rewrite_answer` takes the server's answer, or None after a timeo
 raises.
 
 A split DNS server answers with addresses in its own LAN, which may overlap the requester's LAN. So A records are
-translated into the mapped subnet (1:1 NAT) of the server's site. That invalidates DNSSEC records, which are dropped.
+translated into the mapped subnet (1:1 NAT) of the server's LAN. That invalidates DNSSEC records, which are dropped.
 """
 
 # dnspython's records have no type annotations.

@@ -46,7 +46,7 @@ class Node(Struct, frozen=True):
     kind: NodeKind
     label: str
     state: str = ""
-    """For members: `alive`, `daemon-down`, `pruned`, `quarantined` or `unknown`. For devices: `online` and the like."""
+    """Members: `alive`, `daemon-down`, `pruned`, `quarantined` (overused token), `unknown`. Devices: `online` etc."""
     marks: tuple[str, ...] = ()
     """For members: some of `self`, `leader`, `bridge` and `exit`."""
 

@@ -1,5 +1,5 @@
 """Signs the ids of all entries in the mesh's audit log (`smeg.membership.history`) every ten minutes, on an admin.
-Other members use these lists to notice a withheld entry."""
+Other members use these lists to notice a withheld entry. `facts` is the state derived from signed documents."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from smeg.schedule import Schedule
 INTERVAL_SECONDS = 600.0
 
 
-class HistoryLists(Behaviour):
+class HistoryLists(Behaviour):  # A background task.
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._request_at: float | None = None

@@ -2,7 +2,7 @@
 
 For each period the admin signs a cutoff time, `ExpiredTokens`: tokens that expired before it are invalid, except those
 listed as `in_use` (`smeg/membership/retired_tokens.py`). That would lock out any user that the admin does not know, so
-the daemon first has to be well connected to the mesh for a while.
+the daemon first has to be well connected to the mesh for a while. *Hidden* members are offline ephemeral ones.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ CONNECTED_CHECKS = 3
 """Consecutive checks at which the daemon has to be well connected before it signs."""
 
 
-class TokenRetirement(Behaviour):
+class TokenRetirement(Behaviour):  # A background task.
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory
+        self._directory = context.directory  # The cached view of the mesh's members.
         self._check_at: float | None = None
         self._connected_checks = 0
         self._tokens: set[TokenSummary] = set()

@@ -1,7 +1,7 @@
 """Sets this node's profile (alias, description and services) from commands and from the configuration.
 
 The profile is a field of the node's signed record, so each change publishes a new record. Every member derives DNS
-names from it (`smeg/names/index.py`).
+names from it (`smeg/names/index.py`). `facts` is the state derived from signed documents.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ RETRY_AFTER_SECONDS = 10.0
 """The wait after the configured profile could not be published, for example because its alias is taken."""
 
 
-class OwnProfile(Behaviour):
+class OwnProfile(Behaviour):  # A background task.
     """Publishes the profile that commands have saved on disk, with the configured values on top."""
 
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
@@ -179,7 +179,7 @@ class OwnProfile(Behaviour):
 
 def _check_alias_is_free(context: MeshContext, alias: str) -> None:
     """Raise `LocalError` if the alias is the name of a DNS record, or the alias or name of another member."""
-    directory = context.directory
+    directory = context.directory  # The cached view of the mesh's members.
     directory.facts.settings.dns_records.check_is_free(alias, directory.mesh_name, "alias-taken")
     own = directory.members.get(directory.own)
     for member in directory.members.values():
