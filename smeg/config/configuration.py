@@ -104,7 +104,8 @@ class Config(FileConfig):
         return {domain: ids.pop() for domain, ids in claimants.items() if len(ids) == 1}
 
     def domains_in_force(self, meshes: Mapping[str, str]) -> dict[str, str]:
-        """All accepted domains, each with the id of its mesh. `acceptNames` takes precedence over `name accept`."""
+        """The accepted domains: those outside its own zone in which a mesh may define DNS records, each with the id of
+        that mesh. `acceptNames` takes precedence over `name accept`."""
         by_command = {domain: mesh for domain, mesh in self.accepted.items() if mesh in meshes}
         return by_command | self.configured_domains(meshes)
 
@@ -125,7 +126,7 @@ class Config(FileConfig):
         advertised = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
         meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
         shard_bits = self.shards.bit_length() - 1  # log2, since `shards` is a power of two.
-        both_ways = shared.both_ways
+        both_ways = shared.both_ways  # The subnets whose hosts may open connections into the mesh.
         return RoutePolicy(
             frozenset(advertised),
             self.weight,

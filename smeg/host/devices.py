@@ -73,7 +73,7 @@ def blocked_problem(layout: Layout) -> Problem | None:
 
 
 def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
-    """Why the devices cannot reach the internet, and the key of the problem's hint. None if they can."""
+    """Why the devices cannot reach the internet, and the hint's key; None if they can. *Spare* means backup."""
     egress = device_services(layout, mesh)
     is_in_other_mesh = egress.exit_interface not in ("", mesh.interface)
     if mesh.foreign_devices and is_in_other_mesh and not may_use_other_mesh_exit(layout, mesh):

@@ -3,6 +3,7 @@
 The samples in `expected_routes.py` have no source address. Those here come from this host's mesh addresses, or are
 forwarded for a LAN, containers, a shared subnet or members. They carry the marks that `packet_path.py` would set. The
 sources are samples, too: one for each network, and one for each foreign rule with a source selector.
+`layout.facts` is a snapshot of the kernel's network state.
 """
 
 from __future__ import annotations

@@ -103,6 +103,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def two_way_subnets(self) -> list[Network]:
+        """The shared subnets whose hosts may open connections into the mesh."""
         return [each for each in self.own_subnets if each in self.settings.shared.both_ways]
 
     @cached_property

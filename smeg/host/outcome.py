@@ -1,6 +1,7 @@
 """Evaluates a host after its desired state was applied: its problems, and which offers may be advertised.
 
 An *offer* is a subnet that this node is configured to advertise, or its service as an exit node (`DEFAULT`).
+`layout.facts` is a snapshot of the kernel's network state.
 """
 
 from __future__ import annotations

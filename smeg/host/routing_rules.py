@@ -9,7 +9,7 @@
 | 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
 `UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. Its name refers only to `DIRECT_MARK`, which skips
-it.
+it. `layout.facts` is a snapshot of the kernel's network state.
 
 While the exit node is gone, the default route leads to the interface `smeg_dead_end`. An "unreachable" route would also
 cut off incoming ssh sessions, because the kernel looks for a route before nftables can mark a packet as a reply.
@@ -138,7 +138,7 @@ def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     tunnel's endpoint may lie in such a subnet."""
     if not collapsed(layout.remote_subnets, family):
         return
-    for server in collapsed(layout.shadowed_servers, family):  # The host's own gateways and DNS servers.
+    for server in collapsed(layout.shadowed_servers, family):  # Own gateways and DNS servers inside such a subnet.
         yield RoutingRule(_NEVER_SHARED, MAIN_TABLE, destination=str(server))
     selectors = [RoutingRule(0, mark=SHARED_MARK)]
     if family == 4:

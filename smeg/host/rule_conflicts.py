@@ -1,6 +1,6 @@
 """Resolves and reports conflicts with foreign policy routing rules.
 
-A full-tunnel VPN has a rule that captures all traffic (a `FullTunnelRule`), including that for shared subnets. wg-quick
+A full-tunnel VPN has a rule that captures all traffic (a *diversion*), including that for shared subnets. wg-quick
 inserts its rules just before the first existing rule, so no fixed priority wins. smegmesh therefore *preempts* the
 foreign rule: it keeps its own rules just before it (`routing_rules.py`) for as long as that rule exists.
 """

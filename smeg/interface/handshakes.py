@@ -37,7 +37,7 @@ WAIT_AFTER_MOVE = 0.3
 
 
 class HandshakeStarter:
-    """Peers are identified by their WireGuard keys."""
+    """Peers are identified by their WireGuard keys. `margin` gives the seconds added to timeouts on slow links."""
 
     def __init__(
         self, interface: Interface, planner: InterfacePlanner, searches: EndpointSearches, margin: TimeoutMargin[bytes]

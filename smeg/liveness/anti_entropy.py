@@ -1,7 +1,7 @@
 """Compares the two digests in a heartbeat with this node's own, and triggers a repair if one stays different.
 
 One digest (`root`) covers the replica of the membership documents, which the Membership actor repairs. The other
-(`states`) covers the members that are reported dead, which `Dissemination` repairs.
+(`states`) covers the members that are reported dead, which `Dissemination` repairs. *Lag* is a node's processing delay.
 """
 
 from __future__ import annotations

@@ -112,7 +112,7 @@ class Dissemination:
             elif self._is_plausible(update) and not self._try_hold_back(update, sender, now):
                 self._apply(update, sender, now)
             else:
-                # Older releases still send updates about members that were garbage-collected here.
+                # Older releases still send updates about members that were garbage-collected (forgotten) here.
                 self._states.merge_if_forgotten(update)
         if missed_refutations and self._recipients.try_reserve_reply(sender, now):
             out += self._send([sender], missed_refutations)

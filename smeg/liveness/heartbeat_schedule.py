@@ -47,7 +47,7 @@ class HeartbeatSchedule:
         self._second_half: tuple[NodeKey, ...] = ()
         self._second_half_at: float | None = None
         self._last_contents: object = None
-        """The digests and the lag in the last heartbeat, and the observers at that time."""
+        """The digests and the lag (processing delay) in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
         self._round = 0
         self._announced_turns = 1

@@ -3,8 +3,8 @@
 The isolated node pings random peers until enough have answered. These *contacts* get its gossip, too. That keeps the
 small side connected, although its neighbours on the hash rings are mostly on the other side.
 
-An isolated client also sends heartbeats to a few contacts. Their replies bring it the current round of the roll call
-and the failures that it has missed, so it is not pruned, and learns which peers monitor it now.
+An isolated client also sends heartbeats to a few contacts. Their replies bring it the current round of the mesh-wide
+liveness check (roll call) and the failures that it has missed, so it is not pruned, and learns which peers monitor it.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class Isolation:
         if key in self.contacts:
             self.contacts.remove(key)
 
-    def take_due_pings(
+    def take_due_pings(  # `hidden` are the long-dead ephemeral members.
         self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY, is_client: bool = False
     ) -> list[NodeKey]:
         if self.since is None or not schedule.is_due(self._ping_at):

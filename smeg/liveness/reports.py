@@ -34,7 +34,7 @@ class LivenessReports:
     def __init__(self, mesh: str, states: MemberStates, roll_call: RollCall) -> None:
         self._mesh = mesh
         self._states = states
-        self._roll_call = roll_call
+        self._roll_call = roll_call  # The periodic, mesh-wide liveness check, whose rounds are the epochs.
         self._epoch_at_wakeup = 0
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down: frozenset[NodeKey] = frozenset()
@@ -76,7 +76,7 @@ class LivenessReports:
         return [m.IsolationChanged(self._mesh, is_isolated)] if is_isolated != before else []
 
     def report_peer_lag(self, peers: Iterable[MonitoredMember]) -> list[Message]:
-        """Report the longest lag of a peer when its whole seconds change."""
+        """Report the longest lag (processing delay) of a peer when its whole seconds change."""
         lag = min(MAX_LAG, max((measured_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
         before, self._peer_lag = self._peer_lag, int(lag)
         return [m.PeerLagChanged(self._mesh, int(lag))] if int(lag) != before else []
@@ -84,7 +84,7 @@ class LivenessReports:
     def report_liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]
     ) -> list[Message]:
-        """`silent_peers`: on a client, those of its own peers that have timed out."""
+        """`silent_peers`: on a client, its own peers that have timed out. `hidden`: long-dead ephemeral members."""
         pruned = self._states.pruned
         down = interned(self._states.down)
         timed_out = interned(silent_peers - pruned - down)

@@ -1,7 +1,7 @@
 """Limits the work that failures cause with a token bucket, so that an overload cannot feed itself.
 
-The bucket is not refilled while this node lags (`LagMonitor.working_time`), so an overloaded node does less. One unit
-is about the work of sending one small message.
+The bucket is not refilled while this node lags behind with its work (`LagMonitor.working_time`), so an overloaded node
+does less. One unit is about the work of sending one small message.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class Cost(IntEnum):
 
     PING = 2
     HISTORY = 20
-    """Sending a member the answers to all remembered roll calls."""
+    """Sending a member the answers to all remembered rounds of the roll call, the mesh-wide liveness check."""
     REPAIR = 40
     HOST_PROBE = 50
 

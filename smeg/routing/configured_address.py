@@ -1,7 +1,8 @@
 """Decides when this node may take the static IPv4 address from its configuration (`ipv4Address`).
 
 Nodes publish only the *host number*, the host part of the address. A node takes it only while no other publishes it,
-not even a quarantined or expired one. Two nodes that take it at once both yield (`claims.py`), and retry in key order.
+not even one that is expired, *quarantined* (joined with an overused token) or *hidden* (ephemeral and long dead). Two
+nodes that take it at once both yield (`claims.py`), and retry in key order.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class ConfiguredAddress:
     def is_free(self, taken: Collection[int], now: float) -> bool:
         return bool(self.number) and self.number not in taken and now >= self.retry_at
 
-    def problem(self, actual: int, facts: MeshFacts) -> Problem | None:
+    def problem(self, actual: int, facts: MeshFacts) -> Problem | None:  # `facts`: what the documents imply.
         """Why this node lacks the configured address, if it does. `actual` is its actual host number, or 0."""
         if self.address is None or 0 < actual == self.number:
             return None

@@ -68,8 +68,7 @@ class ReceivedAdvertisements:
         self.pruned = pruned
 
     def resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
-        """Resolve the policy's exit node to an id, store that in `configured_exit_id`, and return the policy with
-        it."""
+        """Resolve the policy's exit node to an id, store it in `configured_exit_id`, and return the new policy."""
         self.configured_exit_id = ""
         if not policy.exit:
             return policy

@@ -1,7 +1,7 @@
 """Finds the members with an old version that allow more than the access rules do, for `rules status`.
 
 Before `FIXED_IN`, a network in a rule matched every address in it, including those that belong to members, devices and
-other sites. Sets of entities (members, devices, networks) are bitmaps, as in `access.py`.
+other sites (locations of shared subnets). Sets of entities (members, devices, networks) are bitmaps, as in `access.py`.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def _entities_inside(access: Access, versions: Container[int]) -> Callable[[int]
     index = NetworkIndex(
         (each, (i, each))
         for i, entity in enumerate(entities)
-        for each in entity.networks[entity.is_shadowed :]
+        for each in entity.networks[entity.is_shadowed :]  # Skips a real prefix that is routed to another site.
         if each.version in versions and not entity.is_part
     )
 

@@ -2,7 +2,8 @@
 
 The mesh's networks belong to its members and devices. Any other address belongs to the shared or mapped (1:1 NAT)
 subnet with the longest matching prefix, because WireGuard accepts it only from that subnet's router. The packet filter,
-`smeg-cli why` and the tests in a rules file all use this module.
+`smeg-cli why` and the tests in a rules file all use this module. A *site* is a shared subnet's location. A subnet is
+*shadowed* if the mesh routes its real prefix to another site.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ MAX_DEPTH = 16
 ALL = "all"
 INTERNET = "internet"
 PREFIXES = "tag:", "site:", "mesh:"
-"""Names with these prefixes are not members, devices or groups."""
+"""Names with these prefixes are not members, devices or groups. A site is the location of a shared subnet."""
 VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
 """The comment with the version that a text belongs to."""
 _SYNTAX = 'YAML; text that contains [ ] { } * & # or ends in : needs "quotes"'

@@ -8,6 +8,7 @@ The packet filter sees addresses, not names. `Evaluator` adds the consequences t
 
 A *site* is the location of a shared subnet. If two sites have the same prefix, the mesh routes it to one. The other is
 *shadowed*, and only reached by its mapped prefix (1:1 NAT). An entity's `via` are the members that route to it.
+With `both_ways`, a subnet's hosts may open connections.
 """
 
 from __future__ import annotations
@@ -179,7 +180,7 @@ class Evaluator:
 
     def _matched_as(self, source: Side, destination: Entity) -> int:
         """The bitmap of the entities that a source's addresses match in the filter of the destination's member."""
-        ownership, viewers = self._real_access.ownership, destination.via
+        ownership, viewers = self._real_access.ownership, destination.via  # The members that judge the packet.
         if source.address is not None and not self.is_placeholder(source):
             found, addresses = 0, [source.address]
         else:

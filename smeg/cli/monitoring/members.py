@@ -1,6 +1,7 @@
 """Implements `smeg-cli members`, which prints a table of a mesh's members and devices (`statics` in the JSON).
 
-It also formats the state of a member and the path to it for `show`, `why` and `ping`.
+It also formats the state of a member and the path to it for `show`, `why` and `ping`. A *quarantined* member has joined
+with an overused token.
 """
 
 from __future__ import annotations

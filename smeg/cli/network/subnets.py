@@ -1,6 +1,7 @@
 """Implements `smeg-cli share`, `unshare` and `shares`, which manage subnet routers.
 
 In responses, `range` is the mapped subnet (1:1 NAT), and `withheld` are subnets that are configured but not advertised.
+A *site* is the location of a shared subnet.
 """
 
 from __future__ import annotations

@@ -81,8 +81,7 @@ class _Attempt(Struct, eq=False):
 
 
 class DnsForwarder:
-    """Runs concurrent queries, whose number (`pending`) the caller must limit. `resolvers` lists the default
-    servers."""
+    """Runs concurrent queries, whose number (`pending`) the caller must limit. `resolvers`: the default servers."""
 
     def __init__(self, resolvers: Callable[[], Sequence[Server]]) -> None:
         self._resolvers = resolvers

@@ -1,7 +1,7 @@
 """Registers the daemon with systemd-resolved as the DNS server for the meshes' domains, by running `resolvectl`.
 
 A registration belongs to a mesh interface. It is silently lost when resolved restarts or the interface is recreated, so
-both are polled. If registering *external* domains (those outside the mesh's zone) fails, it is retried without them.
+both are polled. If registering *external* domains (accepted outside the mesh's zone) fails, it is retried without them.
 While a registration would disable the host's fallback servers (`resolved_fallback.py`), it is reverted instead.
 """
 

@@ -69,8 +69,7 @@ def round_trip(descriptor: int) -> RoundTrip:
 
 
 def receive_idle_time(descriptor: int) -> float | None:
-    """Seconds since data last arrived, or 0 if the receive window may be closed. None if the connection is closed or
-    the descriptor is -1."""
+    """Seconds since data arrived; 0 if the receive window may be closed; None for a closed connection or fd -1."""
     try:
         with _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
             info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _LAST_DATA.size)

@@ -15,7 +15,7 @@ from smeg.model.timeouts import member_timeout
 PINGS_UNTIL_FALLBACK = 3
 """Consecutive counted pings after which heartbeats fall back to TCP."""
 MIN_PING_DELAY = 1.25 * HEARTBEAT_INTERVAL
-"""Seconds after a heartbeat until the member pings, unless the heartbeat reported lag."""
+"""Seconds after a heartbeat until the member pings, unless the heartbeat reported lag (overload)."""
 
 
 class LossDetector:

@@ -119,8 +119,7 @@ class _Outbound(Struct):
 
 
 class HeartbeatChannel:
-    """Sends and receives a daemon's UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve` is a member's
-    public CURVE key."""
+    """Exchanges UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve`: a member's public CURVE key."""
 
     def __init__(self) -> None:
         self._sockets = HeartbeatSockets()

@@ -130,8 +130,7 @@ class TunnelSockets:
                 self.dropped += len(packets)
 
     def receive(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> None:
-        """Handle a message of a member: packets for this host's WireGuard, or an acknowledgement. Raises
-        `RemoteError` for anything else."""
+        """Handle a member's packets for WireGuard, or its acknowledgement. Raises `RemoteError` for anything else."""
         kind, items = unpack(payload)
         has_number = bool(items) and len(items[0]) == _SEQUENCE_NUMBER.size
         if not has_number or kind not in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK):

@@ -123,8 +123,7 @@ class RouterPort:
 
 
 class CodeServer:
-    """Takes tokens from root, `owner` and the processes in `group`, and gives each to the client that knows its
-    code."""
+    """Takes tokens from root, `owner` and processes in `group`, and gives each to the client that knows its code."""
 
     def __init__(self, owner: int, group: int | None) -> None:
         self._owner = owner

@@ -124,8 +124,7 @@ def _add_acl_entry(path: Path, group: int, permissions: int) -> bool:
 
 
 def give_to_group(path: Path, group: int) -> None:
-    """Make `group` the owning group of a socket of this process, with `SOCKET_MODE`. Raises `LocalError`
-    (`not-in-group`)."""
+    """Give a socket of this process to `group`, with `SOCKET_MODE`. Raises `LocalError` (`not-in-group`)."""
     _set_group(path, group, SOCKET_MODE)
 
 

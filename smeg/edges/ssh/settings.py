@@ -45,8 +45,7 @@ def key_file(path: str) -> Setting:
 
 
 def login_settings(account: Account, destination: Destination, options: Sequence[str] = ()) -> list[Setting]:
-    """The login settings for a destination, with `%` tokens expanded so that they apply unchanged to another host.
-    Raises `LocalError`."""
+    """A destination's login settings, with `%` tokens expanded so that they fit another host. Raises `LocalError`."""
     config = _effective_config(account, destination, options)
     values = dict(config)
     tokens = {"%h": values["hostname"], "%n": destination.host, "%p": values["port"], "%r": values["user"]}

@@ -36,7 +36,7 @@ class SilentClients:
         self._next_restart_at: dict[NodeKey, float] = {}
 
     def notify(self, schedule: Schedule) -> list[Message]:
-        """Send a message to each live client, and each relayed member, that does not answer."""
+        """Notify the silent clients, relayed members and peers behind NAT. `waits_for`: only that peer can dial."""
         context, before = self._context, self._notified
         # A direct path that fails says nothing about the client's relays.
         clients = {key for key in context.silent if (via := context.client_relays(key)) and context.own in via.all()}

@@ -60,7 +60,7 @@ class _UdpRetry(Struct):
 
 
 class UdpTests:
-    """The tests of one interface. `wall` gives seconds since 1970. Other times are monotonic seconds."""
+    """Tests one interface. `margin` adds RTTs to timeouts. `wall` gives Unix time; other times are monotonic."""
 
     def __init__(self, own: Secret, entropy: Entropy, wall: Callable[[], int], margin: TimeoutMargin[bytes]) -> None:
         self._own = own

@@ -133,8 +133,7 @@ class _Failure(Struct):
 
 
 class RemoteMachine:
-    """Runs commands on another machine. The constructor runs the installer's read-only `check` there. All methods raise
-    `LocalError`."""
+    """Runs commands on another machine, first the installer's read-only `check`. All methods raise `LocalError`."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection

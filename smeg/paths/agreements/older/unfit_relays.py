@@ -2,7 +2,7 @@
 
 That happens if this peer reaches the relay only through a third peer with which the client has a direct tunnel. The
 client then drops the packets, because WireGuard accepts a source address from one tunnel only. If asking the client
-does not help, this peer looks for another third peer.
+does not help, this peer looks for another third peer (a *detour*).
 """
 
 from __future__ import annotations
