@@ -128,7 +128,7 @@ class ExitDnsActor(Actor):
                 self._resolvers_health.reset()
                 self._device_server_health.reset()
                 self._forwarder.split_dns_health.reset()
-            case m.FactsChanged(_, facts):  # Facts: state derived from signed documents.
+            case m.FactsChanged(_, facts):
                 without_members = MeshFacts(facts.settings, Members(), {}, facts.wall)
                 self._zone.update(replace(message, facts=without_members))
                 self._hidden.clear()

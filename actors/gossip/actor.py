@@ -173,7 +173,7 @@ class GossipActor(Actor):
                 self.outbox.name_resolved(now)
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:  # Does the deferred work, once the inbox is empty.
+    def settle(self, now: float) -> Iterable[Message]:
         self._send_batch(now)
         is_deadline_far = now + TIMER_SLACK < (self.next_deadline() or now)
         if self._only_udp_heartbeats and is_deadline_far and not self._has_backlog():
@@ -213,7 +213,7 @@ class GossipActor(Actor):
         before = {curve: self._address_book.endpoints_of(curve) for curve in self.transport.dialled()}
         self._address_book.members_changed(message)
         self._links.rtts.members_changed()
-        self._barriers.members_changed(message.mesh, message.with_hidden)  # Hidden: offline ephemeral members.
+        self._barriers.members_changed(message.mesh, message.with_hidden)
         self.transport.admit(self._address_book.curves)
         for curve, former in before.items():
             current = self._address_book.endpoints_of(curve)

@@ -150,7 +150,7 @@ class Node(Actor):
             case m.MeshStopped(mesh, problem):
                 self._configured_join.on_mesh_ended(mesh, problem)
                 self._meshes.stop(mesh, problem, now)
-            case m.MeshForgotten(mesh, keys_folder):  # Its stored state is deleted.
+            case m.MeshForgotten(mesh, keys_folder):
                 return self._mesh_deleted(mesh, keys_folder)
             case _ if self._shutdown is not None:
                 # The messages below would start or configure something.

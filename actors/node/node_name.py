@@ -27,7 +27,7 @@ def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
     for view in query.cache.meshes.values():
         if own_key in view.table and view.table[own_key].record.name == name:
             continue
-        view.facts.settings.dns_records.check_is_free(name, view.name)  # Facts: state derived from signed documents.
+        view.facts.settings.dns_records.check_is_free(name, view.name)
         if any(device.name == name for _, device in view.facts.at(query.wall).devices.values()):
             raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
         for key, member in view.table.items():

@@ -46,7 +46,7 @@ OVERRIDE_HANDLERS: dict[Command[Any, Any], Handler[Any, Any]] = {
 }
 
 
-def with_overrides(config: Config) -> Config:  # Accepted domains: external ones that a mesh may serve here.
+def with_overrides(config: Config) -> Config:
     config = with_accepted_domains(replace(config, name=node_name.effective_name(config)))
     return replace(config, exit=read_exit_override(config.state_dir), shared=read_shares_file(config.state_dir))
 

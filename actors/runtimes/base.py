@@ -172,7 +172,7 @@ class CoreActor(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return self.core.handle(message, now)
 
-    def settle(self, now: float) -> Iterable[Message]:  # Does the deferred work.
+    def settle(self, now: float) -> Iterable[Message]:
         return self.core.settle(now)
 
     def next_deadline(self) -> float | None:

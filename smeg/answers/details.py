@@ -47,7 +47,7 @@ def _host_details(cache: StatusCache, host: Host, now: float, wall: int) -> Deta
         (device,) = (row for row in devices if row["address"] == address)
         return {**result, "ipv4": device["ipv4"], "device": device}
     (member,) = member_rows(view, cache.node, (view.state_of(key),), now, wall, only=key, names=dns_names)
-    report, records = cache.names(view), view.facts.settings.dns_records.by_key.values()  # Facts: derived mesh state.
+    report, records = cache.names(view), view.facts.settings.dns_records.by_key.values()
     names = [report.row(each)["name"] for each in records if each.target == key and not each.is_forwarded]
     return {**result, "ipv4": member.get("ipv4"), "member": member, "names": names}
 

@@ -138,7 +138,7 @@ def _why(query: Query, arguments: routes.TraceRequest) -> routes.Trace:
 @handles(rules.RULES)
 def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
     view = query.cache.find(arguments["mesh"])
-    view.facts.settings.check_rules_known(view.name)  # Facts: state derived from signed documents.
+    view.facts.settings.check_rules_known(view.name)
     return query.cache.rules(view.id, query.wall).show()
 
 

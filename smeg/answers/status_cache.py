@@ -50,7 +50,7 @@ from smeg.problems.catalogue import is_explained, problems_and_notes
 from smeg.problems.tunnels import ISOLATED_PEER
 from smeg.replacing import replace
 
-STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")  # Quarantined: joined with an overused token.
+STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 
 
 class StatusCache:

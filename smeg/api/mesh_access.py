@@ -190,7 +190,7 @@ class MeshAccess:
         async with self._fetch_lock:
             if mesh not in self._machine_cache or time.monotonic() - self._machine_cache[mesh][0] >= max_age:
                 response = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
-                members = (row for row in response["members"] if row["state"] != "quarantined")  # Token overused.
+                members = (row for row in response["members"] if row["state"] != "quarantined")
                 devices = (row for row in response["statics"] if not row["disabled"])
                 machines = {row["address"]: Machine(row["node"], row["name"]) for row in members}
                 machines |= {row["address"]: Machine(row["address"], row["name"]) for row in devices}

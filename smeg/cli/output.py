@@ -59,7 +59,7 @@ _STATE_COLOURS: Mapping[str, str] = {
     "never-connected": "yellow",
     "standby": "blue",
     "waiting": "yellow",
-    "quarantined": "yellow",  # Joined with an overused token.
+    "quarantined": "yellow",
     "not healthy": "red",
 }
 TERMINAL_STATE_NAMES = {"alive": "online", "pruned": "offline"}

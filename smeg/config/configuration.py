@@ -126,7 +126,7 @@ class Config(FileConfig):
         advertised = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
         meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
         shard_bits = self.shards.bit_length() - 1  # log2, since `shards` is a power of two.
-        both_ways = shared.both_ways  # The subnets whose hosts may open connections into the mesh.
+        both_ways = shared.both_ways
         return RoutePolicy(
             frozenset(advertised),
             self.weight,

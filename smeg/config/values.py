@@ -186,7 +186,7 @@ def zone(value: str | None) -> str:
     return found
 
 
-def accepted_domain(value: str | None) -> str:  # Outside the mesh's DNS zone, but open to its records.
+def accepted_domain(value: str | None) -> str:
     return external_domain(text_line(value))
 
 

@@ -69,7 +69,7 @@ def _member_networks(mesh: MeshOnHost) -> list[Network]:
 
 
 def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
-    facts = layout.facts  # A snapshot of the kernel's network state.
+    facts = layout.facts
     for own in (_LOOPBACK, *facts.mesh_addresses):
         yield ExpectedRoute(f"this host's own address {own}", Packet(own, _DNS_PORT), Goal.THIS_HOST)
     for mesh in layout.meshes:

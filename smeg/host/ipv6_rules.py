@@ -58,7 +58,7 @@ _PUBLIC = IPv6Network("2000::/3")
 def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
     yield from own_address_rules(layout)
     expects_routes = layout.has_kill_switch or any(network.version == 6 for network in layout.remote_subnets)
-    if expects_routes or layout.facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:  # Or the kernel has some.
+    if expects_routes or layout.facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:
         yield TO_OVERLAY_TABLE
         yield from _unmarked_table_rules(gossip_ports, layout.facts.outside_ipv6, layout.settings.routes.behind)
 

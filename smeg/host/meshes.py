@@ -81,7 +81,7 @@ class HostMeshes:
                 self.dns = message
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
-            case m.FactsChanged(mesh_id, facts):  # The state that follows from the mesh's signed documents.
+            case m.FactsChanged(mesh_id, facts):
                 mesh = self._mesh(mesh_id)
                 mesh.members, mesh.annexes = facts.members, facts.annexes
             case m.MeshStarted():

@@ -33,7 +33,7 @@ _UNREACHABLE_METRIC = 4_200_000_000
 def plan_host(
     settings: HostSettings,
     meshes: Iterable[MeshOnHost],
-    facts: HostFacts,  # A snapshot of the kernel's network state.
+    facts: HostFacts,
     has_kill_switch: bool = False,
     has_rules: bool = False,
     gossip_ports: Collection[int] = (),

@@ -85,7 +85,7 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     if own.key in view.rekeyed:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
-    without_prefixes = (*view.dial_back_keys, *view.standby_keys)  # Standby: devices that may fail over to this node.
+    without_prefixes = (*view.dial_back_keys, *view.standby_keys)
     wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}

@@ -44,7 +44,7 @@ class Diagnoser:
         port: SharedPort,
         udp: UdpTester,
         searches: EndpointSearches,
-        margin: TimeoutMargin[bytes],  # Seconds added to timeouts on slow links.
+        margin: TimeoutMargin[bytes],
         entropy: Entropy,
         wall: Callable[[], int],
     ) -> None:

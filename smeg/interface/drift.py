@@ -117,7 +117,7 @@ def stuck_on_closed_tcp(
     corrections = {}
     for key, port in closed.items():
         member = view.members.get(key)
-        if member is None or view.waits_for(member):  # It is behind NAT.
+        if member is None or view.waits_for(member):
             continue
         tunnel, peer = stats.get(member.certified.wireguard), planned.get(member.certified.wireguard)
         if tunnel and tunnel.endpoint == Endpoint(LOCALHOST, port) and peer and peer.endpoint:

@@ -19,7 +19,7 @@ class HostForwarding:
             case m.InterfaceConfigured():
                 self._bridges = message.bridges
 
-    def report(self, view: View) -> list[Message]:  # `standby_keys`: devices that may fail over to this node.
+    def report(self, view: View) -> list[Message]:
         is_relay = self._relays_for_peers or bool(view.members.rings.clients)
         # Relays forward encrypted packets without IP forwarding. Only older versions need them decrypted.
         decrypts = is_relay and bool(view.members.decrypting_relays)

@@ -160,7 +160,7 @@ class InterfacePlanner:
         direct = self.wireguard_keys(key for key, hop in hops.items() if key == hop)
         endpoints = {key: peers[wireguard].endpoint for key, wireguard in direct.items()}
         direct_candidates = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
-        if hops:  # A detour is a path between two peers through a third one.
+        if hops:
             agreements = {key: Agreement(AgreedPath.DETOUR, (), hop) for key, hop in hops.items() if key != hop}
             agreements |= {key: Agreement(AgreedPath.DIRECT, direct_candidates.get(key, ())) for key in direct}
             self._paths = replace(self._paths, agreements=agreements)

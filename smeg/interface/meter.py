@@ -64,7 +64,7 @@ class PathMeter:
     def __init__(
         self, interface: Interface, planner: InterfacePlanner, underlay: Underlay, margin: TimeoutMargin[bytes]
     ) -> None:
-        self._margin = margin  # Seconds added to timeouts on slow links.
+        self._margin = margin
         self._interface = interface
         self._planner = planner
         self._underlay = underlay

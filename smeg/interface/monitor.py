@@ -72,7 +72,7 @@ class TunnelMonitor:
         self._planner = planner
         self._endpoints = planner.endpoints
         self._underlay = underlay
-        self._margin = TimeoutMargin[bytes]()  # Seconds added to timeouts on slow links.
+        self._margin = TimeoutMargin[bytes]()
         self._searches = EndpointSearches(interface.public_key, self._margin)
         self._udp = UdpTests(interface.private_key, entropy, wall, self._margin)
         self._probes = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
@@ -140,10 +140,10 @@ class TunnelMonitor:
             case m.RttsMeasured():
                 self._margin.set_rtts(message.tunnels, message.least)
             case m.PeerLagChanged():
-                self._margin.set_peer_lag(message.seconds)  # How far overloaded peers are behind with their work.
+                self._margin.set_peer_lag(message.seconds)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view
-                if not view.waits_for(view.members.with_wireguard(message.wireguard)):  # Not if it is behind NAT.
+                if not view.waits_for(view.members.with_wireguard(message.wireguard)):
                     self.handshakes.restart([message.wireguard])
             case m.LinkRestored() if self._planner.view.needs_keepalives:
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.

@@ -107,7 +107,7 @@ class Heartbeat(Scheduled):
         if is_overdue:
             self._account_for_late_timer(now)
         out = self._handle(message, now)
-        return [*out, *self.settle(now)] if is_overdue else out  # `settle` does the deferred work.
+        return [*out, *self.settle(now)] if is_overdue else out
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -122,7 +122,7 @@ class Heartbeat(Scheduled):
                 self._set_members(message, now)
                 return [] if message.initial_sync.is_awaited else self._hiding.documents_complete(now)
             case m.RttsMeasured():
-                self._probes.margin.set_rtts(message.members, message.least)  # The RTT allowance in timeouts.
+                self._probes.margin.set_rtts(message.members, message.least)
             case m.DigestChanged():
                 self._anti_entropy.set_root(message.root, now)
             case m.HostProbeAnswered():
@@ -235,7 +235,7 @@ class Heartbeat(Scheduled):
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
         self._recipients.set_members(members)
         # Answers to epochs refer to a member list shared by all. Older releases keep forgotten ones on it.
-        forgotten = () if members.all_support_forgetting else message.forgotten  # Garbage-collected members.
+        forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
         self._roll_call.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
         if ranks is before.ranks:

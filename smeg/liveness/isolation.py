@@ -68,7 +68,7 @@ class Isolation:
         if key in self.contacts:
             self.contacts.remove(key)
 
-    def take_due_pings(  # `hidden` are the long-dead ephemeral members.
+    def take_due_pings(
         self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY, is_client: bool = False
     ) -> list[NodeKey]:
         if self.since is None or not schedule.is_due(self._ping_at):

@@ -103,7 +103,7 @@ class MemberStates:
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
         self._forgotten: Container[NodeKey] = ()
         self.reports_of_forgotten: dict[NodeKey, StateUpdate] = {}
-        """The same for forgotten (garbage-collected) members. Older releases list them, and digests have to agree."""
+        """The same for members that an admin has forgotten. Older releases list them, and digests have to agree."""
         self.digest = 0
         """The XOR of the digests of all reports, so equal on two nodes with the same reports."""
         self._pruned_in_epoch: dict[NodeKey, int] = {}

@@ -34,7 +34,7 @@ class LivenessReports:
     def __init__(self, mesh: str, states: MemberStates, roll_call: RollCall) -> None:
         self._mesh = mesh
         self._states = states
-        self._roll_call = roll_call  # The periodic, mesh-wide liveness check, whose rounds are the epochs.
+        self._roll_call = roll_call
         self._epoch_at_wakeup = 0
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down: frozenset[NodeKey] = frozenset()

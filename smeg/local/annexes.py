@@ -78,7 +78,7 @@ class OwnAnnexes:
     def merge_replica(self, message: m.FactsChanged, now: float) -> bool:
         """Merge this node's annexes from the replica. Returns whether any is newer than what this daemon has signed."""
         before = self._replicated
-        self._replicated = message.facts.annexes.get(self._node, {})  # Facts: state derived from signed documents.
+        self._replicated = message.facts.annexes.get(self._node, {})
         if self._writer is None or self._replicated is before:
             return False
         has_newer = self._writer.merge(self._replicated.values())

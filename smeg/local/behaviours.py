@@ -56,14 +56,14 @@ class Behaviours:
             MemberConfirmer(context),
             TokenExpiry(context),
             TokenRetirement(context),
-            HistoryLists(context),  # Signs the ids of the audit log entries.
+            HistoryLists(context),
             self.rules,
             SettingCopies(context),
             DeviceEvictionUpgrade(context),
             DeviceExpiry(context, self.devices.announce),
             served,
             FailureTimes(context),
-            RejoinIfForgotten(context),  # If an admin has removed this node as dead.
+            RejoinIfForgotten(context),
             self.contacts,
             self.known_endpoints,
             self.presence,

@@ -33,9 +33,9 @@ LONGEST_INTRODUCTION_INTERVAL = 8.0
 """The bounds on the seconds between two rounds of introductions. Each costs a contact a full state transfer."""
 
 
-class StoredContacts(Behaviour):  # A background task.
+class StoredContacts(Behaviour):
     def __init__(self, context: MeshContext) -> None:
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._committer = context.committer
         self._refresh_at: float | None = None
         self._refreshed_at = -MIN_REFRESH_INTERVAL

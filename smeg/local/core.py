@@ -117,7 +117,7 @@ class Mesh(Scheduled):
                 return self._committer.failed(message.request_id, message.problem, now)
             case _, m.Published():
                 self._committer.published(message.number)
-            case _, m.FactsChanged():  # Facts: state derived from signed documents.
+            case _, m.FactsChanged():
                 # The state derived from the mesh's documents. Also deliver its changed parts, like `MembersChanged`.
                 before, self._last_facts = self._last_facts, message
                 out: list[Message] = []
@@ -155,7 +155,7 @@ class Mesh(Scheduled):
 
     def _has_first_members(self) -> bool:
         """Whether the member list reflects the creation or the join. The user's next command may list the members."""
-        directory = self._context.directory  # The cached view of the mesh's members.
+        directory = self._context.directory
         return directory.own in directory.members if self._origin is Origin.FOUNDED else not directory.is_alone()
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -325,4 +325,4 @@ class Mesh(Scheduled):
 def _set_first_expiry(writer: OwnRecordWriter, time: int) -> None:
     """Set the expiry of an ephemeral member's first record. `time` is in Unix seconds."""
     if writer.certified.grant.ephemeral:
-        writer.set_expiry_and_tally(time + EPHEMERAL_LEASE_SECONDS)  # No tally (count of token uses) yet.
+        writer.set_expiry_and_tally(time + EPHEMERAL_LEASE_SECONDS)

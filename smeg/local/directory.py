@@ -58,7 +58,7 @@ class MemberDirectory:
         """The certificates of admins and the invitations, by hash."""
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
-        self.facts = MeshFacts.without_documents(mesh)  # Facts: state derived from signed documents.
+        self.facts = MeshFacts.without_documents(mesh)
         """The state that is derived from the mesh's documents."""
         self._credentials: Mapping[bytes, CertifiedNode] = {}
         self._tallies: tuple[Tally, ...] = ()

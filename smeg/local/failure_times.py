@@ -36,7 +36,7 @@ class FailureTimes(Behaviour):
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._directory.dead_before_start = dict(context.committer.stored.dead_since)
         self._observed = set(context.committer.stored.witnessed_deaths)
         self._pruned: frozenset[NodeKey] = frozenset()

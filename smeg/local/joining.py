@@ -239,7 +239,7 @@ def join_again(
     member = context.directory.members.get(context.directory.own)
     # The tags of an expired token no longer matter.
     if member is not None and token.invite.deadline >= context.wall():
-        settings = context.directory.facts.settings.merged_states  # Facts: state derived from signed documents.
+        settings = context.directory.facts.settings.merged_states
         current, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
         if current != offered:
             response["other_tags"] = {"node": node_id(member.key), "member": sorted(current), "token": sorted(offered)}

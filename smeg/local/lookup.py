@@ -65,8 +65,8 @@ def find_node(directory: MemberDirectory, text: str) -> NodeKey:
 
 def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevice:
     """Like `find_node`, but the text may also name a device. Raises `LocalError`."""
-    directory = context.directory  # The cached view of the mesh's members.
-    devices = context.facts.devices  # Facts: state derived from signed documents.
+    directory = context.directory
+    devices = context.facts.devices
     candidates: list[Candidate[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
     candidates += device_candidates(devices, directory.members)
     found = NameResolver(candidates).meanings(text)
@@ -124,7 +124,7 @@ def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:
         *admin_keys,
         *member_candidates(directory.forgotten, _Rank.FORGOTTEN),
         *member_candidates(directory.with_hidden, _Rank.HIDDEN),
-        *member_candidates({**directory.members, **directory.quarantined}, _Rank.SHOWN),  # Quarantined: overused token.
+        *member_candidates({**directory.members, **directory.quarantined}, _Rank.SHOWN),
     )
     return {each.value: each for each in in_order}.values()
 

@@ -109,7 +109,7 @@ class Publisher:
                 self._writer.set_expiry_and_tally(message.lease_end, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
-            case m.FactsChanged():  # Facts: state derived from signed documents.
+            case m.FactsChanged():
                 if self.annexes.merge_replica(message, now) and self._conflicts.is_past_startup(now):
                     self._conflicts.note_conflict(now)
 

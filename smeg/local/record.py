@@ -47,7 +47,7 @@ def contents_of(record: Record) -> OwnRecord:
         presence_report=record.presence_report,
         relays=record.relays,
         lease_end=record.lease_end,
-        tally=record.tally,  # A signed count of token uses.
+        tally=record.tally,
         version=record.version,
         diallable=record.diallable,
     )

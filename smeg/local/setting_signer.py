@@ -49,7 +49,7 @@ class SettingSigner:
 
     def time(self) -> int:
         """The time in Unix seconds, corrected by this host's offset from the clocks of most members."""
-        return max(0, self._wall() - self._directory.facts.settings.clock.ahead)  # Facts: derived mesh state.
+        return max(0, self._wall() - self._directory.facts.settings.clock.ahead)
 
     def sign_change(
         self,

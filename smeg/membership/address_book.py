@@ -66,7 +66,7 @@ class AddressBook:
         """Whether an address is in a directly connected subnet. The owner of the address book sets this."""
 
     def members_changed(self, message: m.MembersChanged) -> None:
-        self._members[message.mesh] = message.with_hidden  # Hidden: offline ephemeral members.
+        self._members[message.mesh] = message.with_hidden
         self._reflectors.pop(message.mesh, None)
 
     def mesh_stopped(self, mesh: str) -> None:

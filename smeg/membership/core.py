@@ -124,7 +124,7 @@ class Membership(Scheduled):
         if self._has_others and all(node == self._own for node in self.store.replica.records):
             self._transfer.expect()
         self._rounds.start(now)
-        return list(self.settle(now))  # Does the deferred work.
+        return list(self.settle(now))
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -141,7 +141,7 @@ class Membership(Scheduled):
                 self._admission.credential = credential
                 self._recovery.request_save()
             case m.LivenessChanged():
-                self._offline, self._snapshots.hidden = message.offline, message.hidden  # Hidden: offline ephemerals.
+                self._offline, self._snapshots.hidden = message.offline, message.hidden
                 self._rounds.changed_at = now
             case m.OverloadChanged():
                 self._is_overloaded = message.is_overloaded

@@ -342,7 +342,7 @@ class DocumentStore:
         if not self.verifier.signed(remove, signer):
             raise RemoteError("bad-signature", "the removal is not signed by its author")
         if isinstance(remove, AdminDocument):
-            remove = recognise_history_list(remove, signer)  # A signed list of audit log entry ids.
+            remove = recognise_history_list(remove, signer)
             if not self._is_in_force(remove):
                 # The document is from the disk or from this node: `_required_signer` has refused all others.
                 self.replica.add_fallback(remove)

@@ -16,7 +16,7 @@ _PHRASES: Mapping[str, str] = {
     "leave": "has left",
     "evict": "was evicted from",
     "hidden": _HIDDEN_PHRASE,
-    "forgotten": "was forgotten in",  # An admin has removed it as dead. It may return.
+    "forgotten": "was forgotten in",
 }
 
 

@@ -34,7 +34,7 @@ class Removals:
         """The documents of admins at the last `update`."""
         self._confirmed: frozenset[bytes] = frozenset()
         """The first 8 bytes of the keys of all nodes that an admin has confirmed as members."""
-        self._forgotten_records: Map[bytes, ForgottenRecords] = Map()  # Of nodes that an admin removed as dead.
+        self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
         """By the first 8 bytes of the hash of a record: the document that removes its node as dead."""
         self._revocations: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""

@@ -58,7 +58,7 @@ class SnapshotPublisher:
         """As last announced, including the hidden members."""
         self._announced_inputs: tuple[object, ...] | None = None
         """The inputs from which the last `MembersChanged` was built."""
-        self._last = m.FactsChanged(  # Facts: state derived from signed documents.
+        self._last = m.FactsChanged(
             store.mesh,
             MeshFacts.without_documents(store.mesh),
             m.AuthorityChanged(store.mesh, {}, ()),
@@ -138,11 +138,11 @@ class SnapshotPublisher:
         snapshot = m.MembersChanged(
             self._mesh,
             self._shown.members,
-            roster.quarantined,  # Quarantined: joined with an overused token.
+            roster.quarantined,
             own_verdict=(Verdict.ENDED if self.is_collected else roster.verdict(self._own, self._wall())).value,
             gone=() if transfer.may_lack_removals else (*hidden, *roster.departures(self.members, self._wall())),
             expired=roster.expired,
-            forgotten=roster.forgotten,  # Removed by an admin as dead.
+            forgotten=roster.forgotten,
             initial_sync=transfer.initial_sync,
             taken_numbers=transfer.numbers,
             all_members=members if self.hidden else None,

@@ -31,7 +31,7 @@ class ExternalDomains:
             case m.DomainsAccepted(domains):
                 self.accepted = domains
                 return True
-            case m.FactsChanged(mesh, facts):  # Facts: state derived from signed documents.
+            case m.FactsChanged(mesh, facts):
                 self._members[mesh], self._endpoints = message.members.members, None
                 before, self.dns_records[mesh] = self.dns_records.get(mesh), facts.settings.dns_records
                 return before is None or before.by_key != self.dns_records[mesh].by_key

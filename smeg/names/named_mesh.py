@@ -28,7 +28,7 @@ class NamedMesh:
         self.name = ""
         self.interface = ""
         self.own_address = ""
-        self.facts = MeshFacts.without_documents(mesh_id)  # Facts: state derived from signed documents.
+        self.facts = MeshFacts.without_documents(mesh_id)
         self.routes = m.RoutesChanged(mesh_id, ())
         self._for_devices = for_devices
         self.index = MeshNames()

@@ -30,7 +30,7 @@ def access_denied_warning(members: list[str], server: str, port: int) -> str:
     return f"the access rules do not let {abridged_list(members)} reach the DNS server {server}; {remedy}"
 
 
-def old_version_warnings(facts: MeshFacts, records: Iterable[DnsRecord]) -> Iterator[str]:  # Facts: derived mesh state.
+def old_version_warnings(facts: MeshFacts, records: Iterable[DnsRecord]) -> Iterator[str]:
     """A warning for each split DNS domain with options that members of release 1.4 ignore."""
     if not (with_options := [record for record in records if record.forwarding != SplitDnsOptions()]):
         return
@@ -47,5 +47,5 @@ def _ignored_options(facts: MeshFacts, record: DnsRecord) -> Iterator[str]:
         yield f"asks port {DNS_PORT} instead of {options.port}"
     if options.second is not None:
         yield "never asks the second server"
-    if options.site and set(facts.sites_of(record.target)) != {options.site}:  # Site: the named location of a subnet.
+    if options.site and set(facts.sites_of(record.target)) != {options.site}:
         yield f"ignores the site {options.site}, so the names may resolve to machines elsewhere"

@@ -143,7 +143,7 @@ class Zone(ZoneMeshes):
         record = mesh.dns_records.covering(key) if len(name) > 1 else None
         if record is not None and (record.is_exact or not found.exists):
             found = self._with_addresses(mesh.addresses_of(record.target))
-        sites = (site for site, _ in mesh.facts.sites.ranges)  # Facts: state derived from signed documents.
+        sites = (site for site, _ in mesh.facts.sites.ranges)
         if not found.exists and (key in mesh.dns_records.parents or key in sites):
             # Resolvers take NXDOMAIN to mean that there are no names below, either (RFC 8020).
             return LookupResult(self.apex)

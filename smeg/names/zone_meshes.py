@@ -46,7 +46,7 @@ class ZoneMeshes:
         if self.external.update(message):
             self.version += 1
         match message:
-            case m.FactsChanged(mesh_id, facts):  # Facts: state derived from signed documents.
+            case m.FactsChanged(mesh_id, facts):
                 changed = self._mesh(mesh_id).set_facts(facts)
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)

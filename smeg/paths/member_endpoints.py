@@ -243,7 +243,7 @@ class MemberEndpoints:
 
     def _try_next(self, member: Member, search: Search, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False once all have been tried."""
-        endpoints = () if view.waits_for(member) else self._unresolved(member, view, now)  # Empty if behind NAT.
+        endpoints = () if view.waits_for(member) else self._unresolved(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
         latest = self._ensure_choice(member, view, now)
         self._moved.add(member.key)

@@ -69,7 +69,7 @@ DEVICE_EXIT_BLOCKED = ProblemKind(
     Severity.PROBLEM,
     "Devices with `--exit` do not reach the internet through the node.",
     "run `smeg-cli exit offer` or `smeg-cli exit use`",
-    spare="run `smeg-cli exit offer`",  # The node is only the devices' backup peer.
+    spare="run `smeg-cli exit offer`",
     gone="their traffic resumes when an exit node is back",
     paused="their traffic resumes when the pause ends",
 )

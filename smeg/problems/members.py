@@ -119,7 +119,7 @@ DEVICE_KEY_CONFLICT = ProblemKind(
     "Another peer claims a device with the same WireGuard key as a device of the node.",
     "remove the device on one of the two, or evict {name}",
 )
-TOO_MANY_DEVICES = ProblemKind(  # A device's spare peer is its backup peer.
+TOO_MANY_DEVICES = ProblemKind(
     "too-many-static",
     Severity.PROBLEM,
     "The node is the spare peer of more devices than it can serve.",

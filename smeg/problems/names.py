@@ -132,7 +132,7 @@ NAMES_NOT_FOUND = ProblemKind(
     no_answer="check that the resolver runs, and that it is set up as `smeg-cli manual dns` shows",
     hosts="check that `files` comes first in the line `hosts` of /etc/nsswitch.conf",
 )
-UPSTREAM_UNUSABLE = ProblemKind(  # An accepted domain is outside the mesh's DNS zone, but open to its records.
+UPSTREAM_UNUSABLE = ProblemKind(
     "upstream-unusable",
     Severity.NOTE,
     "In the last five minutes, a query in an accepted domain could not be forwarded upstream.",

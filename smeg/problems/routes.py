@@ -53,7 +53,7 @@ IPV4_UNUSED = ProblemKind(
     "`ipv4Address` is set, but IPv4 is off in the mesh.",
     "run `smeg-cli ipv4 on` on an admin's machine",
 )
-MAPPED_SUBNET_CHANGED = ProblemKind(  # A site is the location of a shared subnet.
+MAPPED_SUBNET_CHANGED = ProblemKind(
     "range-changed",
     Severity.PROBLEM,
     "A shared subnet has lost its mapped subnet (1:1 NAT) to another site.",

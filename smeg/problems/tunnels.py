@@ -108,7 +108,7 @@ ISOLATED_PEER = ProblemKind(
     "`smeg-cli up` on an admin's machine, and on the others the command that it prints",
     explains=(names.SPLIT_DNS_UNRESPONSIVE,),
 )
-MEMBERS_OFFLINE = ProblemKind(  # Quarantined: joined with an overused token.
+MEMBERS_OFFLINE = ProblemKind(
     "not-alive",
     Severity.NOTE,
     "Members are quarantined, or a member is offline that others depend on: a subnet router, an exit node, the last "

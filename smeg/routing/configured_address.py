@@ -45,7 +45,7 @@ class ConfiguredAddress:
     def is_free(self, taken: Collection[int], now: float) -> bool:
         return bool(self.number) and self.number not in taken and now >= self.retry_at
 
-    def problem(self, actual: int, facts: MeshFacts) -> Problem | None:  # `facts`: what the documents imply.
+    def problem(self, actual: int, facts: MeshFacts) -> Problem | None:
         """Why this node lacks the configured address, if it does. `actual` is its actual host number, or 0."""
         if self.address is None or 0 < actual == self.number:
             return None

@@ -77,7 +77,7 @@ class RoutingTable(Scheduled):
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
-            case m.FactsChanged():  # The state that follows from the mesh's signed documents.
+            case m.FactsChanged():
                 self._set_documents(self._mark_changed(message.mesh), message, now)
             case m.LivenessChanged():
                 routed = self._mark_changed(message.mesh)

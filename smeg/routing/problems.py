@@ -94,7 +94,7 @@ def range_lost(network: IPv4Network, mapped: IPv4Network | None, competitor: str
     return MAPPED_SUBNET_CHANGED.problem(message)
 
 
-def range_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:  # Site: a subnet's location.
+def range_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:
     message = f"{network} is shared without a mapped subnet, because the site {site} has {mapped}"
     return MAPPED_SUBNET_TAKEN.problem(message, network=network)
 

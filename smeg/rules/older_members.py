@@ -71,7 +71,7 @@ def _entities_inside(access: Access, versions: Container[int]) -> Callable[[int]
     index = NetworkIndex(
         (each, (i, each))
         for i, entity in enumerate(entities)
-        for each in entity.networks[entity.is_shadowed :]  # Skips a real prefix that is routed to another site.
+        for each in entity.networks[entity.is_shadowed :]
         if each.version in versions and not entity.is_part
     )
 

@@ -106,7 +106,7 @@ def unpack(value: bytes) -> SignedRules:
         match parse_json(zlib.decompressobj().decompress(value, _MAX_UNPACKED_BYTES)):
             case {"text": str(text), "names": dict(names), "until": int(until)}:
                 ids = {name: tuple(map(str, bound)) for name, bound in names.items()}
-                return SignedRules(text, ids, end_of_trial(until))  # Rolled back then, unless confirmed.
+                return SignedRules(text, ids, end_of_trial(until))
     except (zlib.error, TypeError) as error:
         raise ValueError(str(error)) from error
     raise ValueError("these are not access rules")

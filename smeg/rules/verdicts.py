@@ -180,7 +180,7 @@ class Evaluator:
 
     def _matched_as(self, source: Side, destination: Entity) -> int:
         """The bitmap of the entities that a source's addresses match in the filter of the destination's member."""
-        ownership, viewers = self._real_access.ownership, destination.via  # The members that judge the packet.
+        ownership, viewers = self._real_access.ownership, destination.via
         if source.address is not None and not self.is_placeholder(source):
             found, addresses = 0, [source.address]
         else:

@@ -21,7 +21,7 @@ def dependency_warnings(member_list: MemberList) -> Iterator[str]:
         consequence = "they have to move to another peer" if has_other_peer else "no other peer is online"
         yield f"clients in {mesh} use this machine as their relay, and {consequence}: {first_few(clients)}"
     devices = [row for row in member_list["statics"] if row["peer"] == own["node"] and not row["disabled"]]
-    if without_backup := [row["name"] for row in devices if not row["spare"]]:  # Spare: backup peer.
+    if without_backup := [row["name"] for row in devices if not row["spare"]]:
         yield f"devices reach {mesh} only through this machine: {first_few(without_backup)}"
     if with_backup := [row["name"] for row in devices if row["spare"]]:
         yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_backup)}"

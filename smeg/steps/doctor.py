@@ -184,7 +184,7 @@ def _is_other_public_peer(member: MemberRow) -> bool:
     return is_live_peer and not member.get("self") and any(map(may_be_public_ipv4, hosts))
 
 
-def _has_own_devices(member_list: MemberList) -> bool:  # A device's `spare` is its backup peer.
+def _has_own_devices(member_list: MemberList) -> bool:
     own = {member.get("name") for member in member_list.get("members", []) if member.get("self")}
     peers = (device.get(field) for device in member_list.get("statics", []) for field in ("via", "first_peer", "spare"))
     return not own.isdisjoint(peers)

@@ -47,7 +47,7 @@ class RulesReport:
         self._view = view
         self._meshes = meshes
         self._wall = wall
-        self._merged_state = view.facts.settings.rules  # Facts: state derived from signed documents.
+        self._merged_state = view.facts.settings.rules
         self._current = self._merged_state.setting
 
     @cached_property

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-_LOGGED_ARGUMENTS = (  # Field names of requests, which `smeg/commands/` documents.
+_LOGGED_ARGUMENTS = (
     "mesh", "name", "node", "alias", "role", "prefixes", "exit", "tags", "revoke", "ephemeral", "uses", "expires",
     "spare", "undo", "with_guests", "dead_for", "use", "or_direct", "local_names", "for", "offer", "network", "site",
     "both_ways", "range", "on", "trial",

@@ -13,7 +13,7 @@ from smeg.model.membership.annex_table import Annexes, annexes_with_label
 
 def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str]]:
     """The kind, the device's name and the text of each event. `view` still has the old annexes."""
-    old = view.facts.annexes  # Facts: state derived from signed documents.
+    old = view.facts.annexes
     if new is old:
         return
     has_new_handshakes = annexes_with_label(old, handshake_reports.LABEL) is not annexes_with_label(

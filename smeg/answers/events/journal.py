@@ -158,7 +158,7 @@ class Journal:
             case m.RoutesChanged() if view is not None and view.routes is not None:
                 yield from _route_events(message.routes, view.routes.routes, view)
             case m.FactsChanged() if view is not None and (view.facts.annexes or view.started is not None):
-                yield from _device_events(message.facts.annexes, view)  # Facts: state derived from signed documents.
+                yield from _device_events(message.facts.annexes, view)
 
 
 def _overflow_event(kind: str, view: MeshView, total: int, text: str) -> Iterator[Event]:

@@ -14,7 +14,7 @@ MAX_LABEL = 100
 """Longer labels are truncated."""
 
 _GREEN, _ORANGE, _RED, _GREY, _BLUE, _SKY = "#009E73", "#E69F00", "#D55E00", "#999999", "#0072B2", "#56B4E9"
-_COLOUR_BY_STATE: Mapping[str, str] = {  # A quarantined node has joined with an overused token.
+_COLOUR_BY_STATE: Mapping[str, str] = {
     "alive": _GREEN, "daemon-down": _ORANGE, "pruned": _RED, "quarantined": _GREY, "unknown": _GREY,
     "online": _GREEN,
 }  # fmt: skip

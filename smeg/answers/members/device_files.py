@@ -47,7 +47,7 @@ class DeviceFiles:
             "wireguard": wireguard_text(plan.public_key),
             "mtu": plan.mtu,
             "domain": self._domain,
-            "ipv4_network": str(view.facts.network),  # Facts: state derived from signed documents.
+            "ipv4_network": str(view.facts.network),
             "networks": _sorted_strings({*self._always_routed(self._own), *self._unmapped_subnets}),
             "without_range": _sorted_strings(self._unmapped_subnets),
             "shared_here": _sorted_strings((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),

@@ -43,7 +43,7 @@ _PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "
 def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRow:
     """A mesh, and this node's part in it."""
     member, leader = view.table.get(own), view.leader
-    ipv4 = view.facts.shown_ipv4(own) if member is not None else None  # Facts: state derived from signed documents.
+    ipv4 = view.facts.shown_ipv4(own) if member is not None else None
     via, _standby = _relays(view, member) if member is not None else ([], None)
     devices = view.facts.devices.values()
     return {
@@ -66,8 +66,8 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         "leader": node_id(leader) if leader is not None else None,
         "leader_name": view.display_name(leader) if leader is not None else "",
         "admins": view.admin_names,
-        "epoch": view.epoch,  # The leader's latest mesh-wide liveness round.
-        "rules_trial_until": view.rules_trial_until or None,  # When unconfirmed access rules roll back.
+        "epoch": view.epoch,
+        "rules_trial_until": view.rules_trial_until or None,
         "state": view.state,
     }
 

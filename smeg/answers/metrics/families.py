@@ -213,7 +213,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.counted_by_mesh(lambda counters: counters.events["leader"]),
     Family("smegmesh_epoch", "gauge",
            "The number of the leader's latest refresh.", labels=_MESH):
-        lambda daemon: daemon.by_mesh(lambda view: view.epoch),  # Epoch: a mesh-wide liveness round.
+        lambda daemon: daemon.by_mesh(lambda view: view.epoch),
     Family("smegmesh_detection_latency_seconds", "histogram", "Failure detection time, from the last sign of life "
            "of a watched member until this node pruned it.", "seconds", _MESH):
         lambda daemon: daemon.counted_by_mesh(lambda counters: counters.latency),

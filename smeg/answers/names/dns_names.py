@@ -42,7 +42,7 @@ def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameSe
     for view in resolvable.values():
         view.name_index.set_members(view.table)
         view.name_index.set_pruned(view.pruned)
-        view.name_index.devices.replace_all(view.facts.devices)  # Facts: state derived from signed documents.
+        view.name_index.devices.replace_all(view.facts.devices)
         view.name_index.dns_records = view.facts.settings.dns_records.labels
     return DnsNames(resolvable)
 

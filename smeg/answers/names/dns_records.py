@@ -63,7 +63,7 @@ class NamesReport:
         self._services = services
         self._is_applied = is_applied
         self._lacks_upstream = lacks_upstream
-        self._records = view.facts.settings.dns_records  # Facts: state derived from signed documents.
+        self._records = view.facts.settings.dns_records
 
     def listed(self) -> NameList:
         view = self._view
@@ -136,7 +136,7 @@ class NamesReport:
 
     def _exists(self, target: NodeKey | SubnetHost) -> bool:
         if isinstance(target, SubnetHost):
-            return self._view.facts.sites.address_of(target) is not None  # Site: the named location of a subnet.
+            return self._view.facts.sites.address_of(target) is not None
         return target in self._view.table
 
     def _state(self, record: DnsRecord) -> NameState:

@@ -43,7 +43,7 @@ _NOT_CAUSED_BY_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult
 
 def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> list[Problem]:
     """A problem if this node reaches no member, and the members cannot connect to it either."""
-    table = view.members.with_hidden if view.members is not None else view.table  # Hidden: offline ephemeral members.
+    table = view.members.with_hidden if view.members is not None else view.table
     member = table.get(own)
     if member is None:
         return []

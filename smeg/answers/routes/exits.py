@@ -61,7 +61,7 @@ def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> li
 
 def _exit_chains(view: MeshView) -> Chains:
     """The upstream choice of each exit node, including those that have withdrawn their default route."""
-    annexes = view.facts.annexes  # Facts: state derived from signed documents.
+    annexes = view.facts.annexes
     keys = {each.node for each in withheld_routes(view) if each.prefix == DEFAULT}
     keys |= {key for key in annexes.keys() & view.table.keys() if advertises_exit(view, key)}
     return {key: chain_of(annexes[key]) for key in sorted(keys)}

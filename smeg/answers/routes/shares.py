@@ -32,7 +32,7 @@ def share_list(
         {
             **view.reference,
             "prefix": str(overlay_prefix(view.id)),
-            "ipv4_network": str(view.facts.network),  # Facts: state derived from signed documents.
+            "ipv4_network": str(view.facts.network),
             "may_share": _may_share(view, own, wanted),
             "exported": not wanted or policy.of(view.id, view.name).exports.permits(wanted[0]),
             "ipv4_for_all": view.facts.settings.ipv4.for_all or policy.ipv4_for_all,

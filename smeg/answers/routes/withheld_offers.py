@@ -41,7 +41,7 @@ def withheld_routes(view: MeshView) -> list[WithheldRoute]:
     """The routes that members withhold, including this node. Pruned members are skipped: their reasons are stale."""
     return [
         WithheldRoute(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
-        for node, routes in withheld_offers(view.table, view.facts.annexes).items()  # Facts: derived mesh state.
+        for node, routes in withheld_offers(view.table, view.facts.annexes).items()
         for prefix, reason in routes.items()
         if node not in view.pruned
     ]

@@ -104,7 +104,7 @@ class Lookup(Struct, frozen=True):
         except ValueError:
             return find_host(self.views, text, self.wall)
         for view in self.views.values():
-            facts = view.facts.at(self.wall)  # Facts: state derived from signed documents.
+            facts = view.facts.at(self.wall)
             members = ((member.address, facts.shown_ipv4(key)) for key, member in view.table.items())
             for ipv6, ipv4 in (*members, *((each, facts.device_ipv4.get(each)) for each in facts.devices)):
                 if address in (ipv6, ipv4):

@@ -130,7 +130,7 @@ class MeshView(Struct):
                 self.liveness = message
             case m.DeadSinceChanged():
                 self.dead_since, self.observed_failures = message.since, message.witnessed
-            case m.FactsChanged():  # Facts: state derived from signed documents.
+            case m.FactsChanged():
                 self.snapshot = message
                 self.admin_count = len({admin.key for admin in message.authority.admins})
             case m.OwnCertificates():

@@ -160,7 +160,7 @@ def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
 
 def _blocked_garbage_collection(view: MeshView) -> list[Problem]:
     """A note if the documents of former ephemeral members accumulate, because a member runs an older release."""
-    members = view.members.with_hidden if view.members is not None else view.table  # Hidden: offline ephemeral members.
+    members = view.members.with_hidden if view.members is not None else view.table
     credentials = view.snapshot.authority.credentials.values() if view.snapshot is not None else ()
     if not members.has_member_without_gc or not any(each.grant.ephemeral for each in credentials):
         return []

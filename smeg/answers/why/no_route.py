@@ -30,7 +30,7 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     if reason := _why_no_exit(routes, to):
         return reason
     if isinstance(to, IPv4Address):
-        if view := next((view for view in views if to in view.facts.network), None):  # Facts: derived mesh state.
+        if view := next((view for view in views if to in view.facts.network), None):
             return f"nobody in {view.name} has the address {to}"
         return f"no member shares a subnet that contains {to}; see `smeg-cli shares`"
     if containing := [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]:

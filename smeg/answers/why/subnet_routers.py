@@ -61,7 +61,7 @@ def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address) -> li
 
 def _subnet_routers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
     if family == 6:
-        nodes = sorted(view.facts.annexes.keys() & view.table.keys())  # Facts: state derived from signed documents.
+        nodes = sorted(view.facts.annexes.keys() & view.table.keys())
         yield from (SubnetRouter(view, node, network) for node in nodes for network in ipv6_shares(view, node))
         return
     for node, shares in view.facts.shares.items():

@@ -66,7 +66,7 @@ class Tracer:
 
     def _ipv4_addresses(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
         """The IPv4 addresses of this node and of the devices, by their IPv6 addresses."""
-        found = dict(view.facts.at(self._wall).device_ipv4)  # Facts: state derived from signed documents.
+        found = dict(view.facts.at(self._wall).device_ipv4)
         if view.routes is not None and view.routes.address is not None and self._own in view.table:
             found[view.table[self._own].address] = view.routes.address.ip
         return found

@@ -104,7 +104,7 @@ def _show_link(response: WebLink) -> None:
     mesh, port = response["mesh"]["name"], urlsplit(response["link"]).port or 80
     minutes = response["seconds"] // 60
     report("done", f"open this link on a member or device of {mesh}; it works once, for {minutes} min")
-    risk = "a device's peer or spare peer can hijack that device's session"  # Spare: backup.
+    risk = "a device's peer or spare peer can hijack that device's session"
     report("note", f"the web UI is plain HTTP inside the tunnels, so {risk}")
     if response["closed_for"]:
         report("warning", f"the access rules block port {port} of this machine for {first_few(response['closed_for'])}")

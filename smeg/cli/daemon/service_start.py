@@ -58,7 +58,7 @@ def allow(settings: CliSettings, user: str) -> None:
     The user is added to the group smegmesh. Its users can run `status`, `members` and the other read-only commands.
     """
     require_root("add a user to a group")
-    changed = not is_listed(user, VIEWERS)  # The Unix group with read-only access.
+    changed = not is_listed(user, VIEWERS)
     is_new_group = add_to_group(user, VIEWERS)
     if is_new_group and not is_down() and daemon_answers(settings):
         # The daemon looks up the group only when it starts.

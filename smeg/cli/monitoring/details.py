@@ -88,7 +88,7 @@ def show_details(details: Details) -> None:
 
 
 def _record_fields(row: NameRow) -> Fields:
-    site = f" at {row['site']}" if row["site"] else ""  # The location of a shared subnet.
+    site = f" at {row['site']}" if row["site"] else ""
     return {
         "dns record": row["name"],
         "points to": None if row["forwarded"] else row["target"] + site,
@@ -132,7 +132,7 @@ def _device_fields(row: DeviceRow) -> Fields:
     return {
         "tags": ", ".join(row["tags"]),
         "device of": row["first_peer"],
-        "spare": row["spare"],  # Its backup peer.
+        "spare": row["spare"],
         "served by": row["via"] if row["via"] != row["first_peer"] else None,
         "exit": "its peer" if row["uses_exit"] else None,
         "expires": local_time(row["expires"]),

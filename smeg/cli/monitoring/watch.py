@@ -20,7 +20,7 @@ from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.errors import LocalError
 
 _DAEMON_STOPPED_CODES = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
-_COLOURS = {  # Quarantined: joined with an overused token.
+_COLOURS = {
     "joined": "green", "back": "green", "solved": "green", "mesh-works": "green", "pruned": "red", "evicted": "red",
     "problem": "red", "daemon-down": "yellow", "quarantined": "yellow", "left": "yellow", "leader": "blue",
 }  # fmt: skip

@@ -87,7 +87,7 @@ class RequestHandler:
             case r.RunHook(hook, mesh, mesh_name, node_name, interface, addresses):
                 hooks = config.hooks.with_variables(mesh, mesh_name, node_name)
                 return caller.wait_for(run_hook(hooks, hook, interface, addresses, time.monotonic()))
-            case r.WriteHosts():  # Accepted domains lie outside the meshes' DNS zones, but are open to their records.
+            case r.WriteHosts():
                 from smeg.edges.as_root.names import write_hosts
 
                 return write_hosts(request, self._configs, cache(self._accepted_domains))

@@ -97,7 +97,7 @@ class MeshFolder:
             former=PreviousKey(former, *description.former) if former is not None else None,
             worked=self._read_endpoints(),
             restored=description.restored,
-            stale=description.stale,  # Restored from a backup, so members may have newer documents.
+            stale=description.stale,
             dead_since=description.dead_since,
             expired_devices=description.expired_devices,
             known_at=description.known_at,

@@ -64,7 +64,7 @@ def restore_routing(config: Config) -> None:
         return
     sysctls = SysctlManager(folder, lambda *_: None)
     with closing(RouteSocket()) as ip:
-        facts = read_facts(ip)  # A snapshot of the kernel's network state.
+        facts = read_facts(ip)
         facts = replace(facts, sysctls=sysctls.update_baseline(link.name for link in facts.links))
         _, plan = plan_host(HostSettings(exit=exit_setting), (), facts, has_kill_switch=True)
         # Without `src_valid_mark`, a strict `rp_filter` would drop the traffic that the routing rules exempt.

@@ -46,7 +46,7 @@ from smeg.replacing import replace
 
 @handles(ADMIN_LIST)
 def list_admins(context: MeshContext, arguments: InMesh) -> Change[AdminList]:
-    directory = context.directory  # The cached view of the mesh's members.
+    directory = context.directory
     rows: list[AdminRow] = []
     for admin in _newest_certificates(directory):
         holder = directory.holder(admin)

@@ -77,10 +77,10 @@ def _changes_permissions(certificate: NodeCertificate, member: Member) -> bool:
     return member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
 
 
-class CertificateRenewer(Behaviour):  # A background task.
+class CertificateRenewer(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._authority = context.authority
         self._pending: dict[NodeKey, NodeCertificate] = {}
         """The certificates that were signed and that their nodes have not adopted yet."""
@@ -104,7 +104,7 @@ class CertificateRenewer(Behaviour):  # A background task.
 
     def update(self, message: Message, now: float) -> None:
         match message:
-            case m.FactsChanged():  # Facts: state derived from signed documents.
+            case m.FactsChanged():
                 requests = annexes_with_label(message.facts.annexes, KEY_REQUEST).values()
                 bodies = {request.node: request.body for request in requests if request.body}
                 if bodies != self._key_requests:

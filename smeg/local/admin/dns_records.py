@@ -49,7 +49,7 @@ class DnsRecordCommands:
 
     def __init__(self, context: MeshContext, zone: str, mesh_zones: Sequence[str]) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._zone = zone
         self._mesh_zones = mesh_zones
 
@@ -85,7 +85,7 @@ class DnsRecordCommands:
         change.response["refused"] = list(dict.fromkeys(member for denied in refused.values() for member in denied))
         change.response["warnings"] = [
             *(access_denied_warning(denied, servers[each], each.port) for each, denied in refused.items() if denied),
-            *old_version_warnings(context.facts, [record]),  # Facts: state derived from signed documents.
+            *old_version_warnings(context.facts, [record]),
         ]
         return change
 
@@ -105,7 +105,7 @@ class DnsRecordCommands:
     def _finder(self, arguments: TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
         zones = [f"{label}.{apex}" for label in labels for apex in apexes]
-        return TargetFinder(self._context, zones, arguments.get("site"))  # Site: the named location of a subnet.
+        return TargetFinder(self._context, zones, arguments.get("site"))
 
     def _parse_key(self, text: str) -> str:
         try:

@@ -42,7 +42,7 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
 
     With `with_guests`, `node` may also be the id of a node that was evicted before.
     """
-    directory = context.directory  # The cached view of the mesh's members.
+    directory = context.directory
     name = arguments["node"]
     reason = _printable(arguments.get("reason", "").encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore"))
     with_admitted = arguments.get("with_guests") is True
@@ -133,7 +133,7 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
     """An earlier eviction of this node in the format of release 0.1 only, which the new one would overwrite."""
-    earlier = directory.facts.settings.documents.get(node)  # Facts: state derived from signed documents.
+    earlier = directory.facts.settings.documents.get(node)
     preserved_invites = {each.invite for each in directory.documents(PermanentEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in preserved_invites else None
 

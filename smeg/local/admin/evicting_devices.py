@@ -35,7 +35,7 @@ def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: st
     if device.wireguard in before:
         context.committer.raise_if_write_failed()
         return Change(response={**response, "changed": False})
-    keys = keys_to_evict(context.facts, before, device)  # Facts: state derived from signed documents.
+    keys = keys_to_evict(context.facts, before, device)
     documents = _sign_setting(context, device.wireguard, reason)
     annexes.set(EVICTED, signed_body(mesh, *context.authority.admin(), keys))
     return Change(documents=documents, response=response, waits_for_annexes=True, retry=True)
@@ -53,7 +53,7 @@ def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], device: Device) ->
     return keys
 
 
-class DeviceEvictionUpgrade(Behaviour):  # A background task.
+class DeviceEvictionUpgrade(Behaviour):
     """Signs the setting for each evicted key that is only in this node's annex, as after an upgrade."""
 
     def __init__(self, context: MeshContext) -> None:
@@ -75,7 +75,7 @@ class DeviceEvictionUpgrade(Behaviour):  # A background task.
 
 
 def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[bytes, ...]:
-    directory = context.directory  # The cached view of the mesh's members.
+    directory = context.directory
     names = (
         f"{device.name}.{directory.members[device.primary_peer or peer].record.name}"
         for peer, device in context.facts.devices.values()

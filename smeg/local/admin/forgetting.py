@@ -69,7 +69,7 @@ def _check_connected(directory: MemberDirectory) -> None:
 
 def _dead_before(directory: MemberDirectory, cutoff: int) -> list[Member]:
     """The members that have been dead since `cutoff` (Unix seconds) or longer."""
-    members = directory.with_hidden  # Hidden: offline ephemeral members.
+    members = directory.with_hidden
     return [members[key] for key, since in directory.dead_since.items() if since <= cutoff and key in members]
 
 
@@ -89,7 +89,7 @@ def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
     if directory.is_pruned(member.key):
         return [member]
     evict = f"`smeg-cli evict {directory.mesh_name} {text}`"
-    if member.key in directory.quarantined:  # Quarantined: joined with an overused token.
+    if member.key in directory.quarantined:
         raise LocalError("not-dead", f"{member.record.name} is in quarantine", f"remove it with {evict}")
     hint = f"wait until `smeg-cli members` shows it as offline; run `smeg-cli leave-mesh` there; or use {evict}"
     raise LocalError("not-dead", f"{member.record.name} is not known to be offline", hint)
@@ -100,7 +100,7 @@ def _name_rows(members: list[Member]) -> list[NodeName]:
     return [{"node": node_id(member.key), "name": member.record.name} for member in in_order]
 
 
-class RejoinIfForgotten(Behaviour):  # A background task.
+class RejoinIfForgotten(Behaviour):
     """If an admin has forgotten this node, signs a new record and presents it to some peers, which accept nothing else
     from a non-member."""
 

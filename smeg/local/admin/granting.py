@@ -68,7 +68,7 @@ class GrantCommands:
 
 def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
     """Sign the change of a member's tags. Returns the documents and the resulting tags."""
-    before = tags.merged_tags(member, context.directory.facts.settings.merged_states)  # Facts: derived mesh state.
+    before = tags.merged_tags(member, context.directory.facts.settings.merged_states)
     requested = tags.parse_tags(arguments.get("tags", ()))
     after = tags.apply_change(before.tags, requested, arguments.get("revoke") is True)
     if not requested or (after == before.tags and not before.overruled):

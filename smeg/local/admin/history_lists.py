@@ -19,7 +19,7 @@ from smeg.schedule import Schedule
 INTERVAL_SECONDS = 600.0
 
 
-class HistoryLists(Behaviour):  # A background task.
+class HistoryLists(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._request_at: float | None = None

@@ -73,7 +73,7 @@ def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
 @handles(LIST_TOKENS)
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
     """List all known tokens, the oldest first."""
-    directory = context.directory  # The cached view of the mesh's members.
+    directory = context.directory
     users, uses, invites = _current_users(directory), directory.uses(), _invites(directory)
     cancelled = _cancelled(directory)
     rows: list[TokenRow] = []
@@ -120,7 +120,7 @@ def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[
     return Change(documents=_sign_closing(context, key, _users_to_keep(directory, key)), response=response)
 
 
-class TokenExpiry(Behaviour):  # A background task.
+class TokenExpiry(Behaviour):
     """Closes the expired tokens of this admin. Other nodes know a token only after it was used."""
 
     def __init__(self, context: MeshContext) -> None:
@@ -170,7 +170,7 @@ class TokenExpiry(Behaviour):  # A background task.
         context, directory = self._context, self._context.directory
         users = directory.users_by_invite()
         # Garbage-collected users no longer count towards an overuse, but their token is retired soon.
-        uses = directory.uses() if directory.with_hidden.all_support_retiring else {}  # Hidden: offline ephemerals.
+        uses = directory.uses() if directory.with_hidden.all_support_retiring else {}
         for key in expired:
             used_by = users.get(key, set())
             staying = used_by if len(used_by) <= MAX_LIST_ENTRIES else _users_to_keep(directory, key)

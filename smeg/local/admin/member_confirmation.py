@@ -28,10 +28,10 @@ CHECK_INTERVAL = 600.0
 """Seconds between two checks. A node is confirmed if it was a member at both."""
 
 
-class MemberConfirmer(Behaviour):  # A background task.
+class MemberConfirmer(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._invited_at_last_check: set[NodeKey] = set()
         self._check_at: float | None = None
         """None until the members are current."""

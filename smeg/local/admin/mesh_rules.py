@@ -32,10 +32,10 @@ from smeg.rules.version_check import HINT, check_base, later_version
 MAX_ERRORS_SHOWN = 10
 
 
-class MeshRules(Behaviour):  # A background task.
+class MeshRules(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._mesh = context.mesh
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._authority = context.authority
         self._signer = context.setting_signer
         self._annexes = context.publisher.annexes
@@ -73,7 +73,7 @@ class MeshRules(Behaviour):  # A background task.
         based_on = arguments.get("version", read(text).rules.version)
         rules, trial_begins, overwritten = SignedRules(text, names), None, None
         if trial := arguments.get("trial"):
-            if self._directory.facts.settings.are_rules_lost:  # Facts: state derived from signed documents.
+            if self._directory.facts.settings.are_rules_lost:
                 message = "this node has lost the rules, so there are none to restore after a trial"
                 raise LocalError("bad-argument", message, "apply the rules without --confirm")
             trial_begins = self._signer.time()

@@ -46,7 +46,7 @@ class TargetFinder:
         first, second = self._server(first_text), self._server(second_text) if second_text else None
         if first == second:
             raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
-        if self._site and self._site not in self._context.facts.sites.names:  # Facts: derived mesh state.
+        if self._site and self._site not in self._context.facts.sites.names:
             raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
         # A `SubnetHost` carries its own site.
         has_member = any(each is not None and not isinstance(each.host, SubnetHost) for each in (first, second))

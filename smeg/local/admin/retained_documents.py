@@ -55,7 +55,7 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
     invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
     surviving_invites = used | {key for key, each in invites if each.issuer not in certificates}
     used_tags = set(map(tags.invitation_setting_name, used))
-    for document in directory.facts.settings.documents.values():  # Facts: state derived from signed documents.
+    for document in directory.facts.settings.documents.values():
         original_at = document.original_at if isinstance(document, SettingPart) else document.at
         if document.by in certificates and original_at <= until:
             ranked.append((_rank(document, nodes, surviving_invites, used_tags), original_at, document.hash))

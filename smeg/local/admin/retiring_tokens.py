@@ -28,10 +28,10 @@ CONNECTED_CHECKS = 3
 """Consecutive checks at which the daemon has to be well connected before it signs."""
 
 
-class TokenRetirement(Behaviour):  # A background task.
+class TokenRetirement(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._check_at: float | None = None
         self._connected_checks = 0
         self._tokens: set[TokenSummary] = set()

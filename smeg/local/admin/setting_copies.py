@@ -31,10 +31,10 @@ STAGGER = 3.0
 """Seconds that an admin waits for each longer-serving admin that is up, so that usually only one of them signs."""
 
 
-class SettingCopies(Behaviour):  # A background task.
+class SettingCopies(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._signer = context.setting_signer
         self._inputs: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
         """The inputs from which `_due_signatures` was computed."""
@@ -61,7 +61,7 @@ class SettingCopies(Behaviour):  # A background task.
 
     def _recompute(self, now: float) -> None:
         directory = self._directory
-        inputs = directory.facts.settings, directory.admins, len(directory.members)  # Facts: derived mesh state.
+        inputs = directory.facts.settings, directory.admins, len(directory.members)
         if inputs == self._inputs:
             return
         self._inputs = inputs

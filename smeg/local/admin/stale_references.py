@@ -37,7 +37,7 @@ class _StaleReferences:
     def __init__(self, directory: MemberDirectory, removed: Sequence[Member]) -> None:
         self._directory = directory
         self._mesh = directory.mesh_name
-        self._settings = directory.facts.settings  # Facts: state derived from signed documents.
+        self._settings = directory.facts.settings
         self._removed = {member.key: member for member in removed}
         self._staying = {each.record.name: each for key, each in directory.members.items() if key not in self._removed}
 
@@ -88,9 +88,9 @@ class _StaleReferences:
         first, *others = (each.text(self._name_of) for each in record.servers)
         words = ["smeg-cli", "name", "forward" if record.is_forwarded else "add", self._mesh, name, first]
         words += ["--second", *others] if others else []
-        words += ["--site", record.forwarding.site] if record.forwarding.site else []  # Site: a subnet's location.
+        words += ["--site", record.forwarding.site] if record.forwarding.site else []
         return shlex.join((*words, "--replace"))
 
     def _name_of(self, key: NodeKey) -> str:
-        member = self._removed.get(key) or self._directory.with_hidden.get(key)  # Hidden: offline ephemeral members.
+        member = self._removed.get(key) or self._directory.with_hidden.get(key)
         return member.record.name if member is not None else "SERVER"

@@ -15,7 +15,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 
-class KnownEndpoints(Behaviour):  # A background task.
+class KnownEndpoints(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self.endpoints = self._saved = context.committer.stored.known_at

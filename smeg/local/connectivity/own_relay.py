@@ -29,7 +29,7 @@ class OwnRelay:
         self._unresponsive: frozenset[NodeKey] = frozenset()
         """Members whose direct tunnel does not respond."""
         self._unfit_relays: frozenset[NodeKey] = frozenset()
-        self._peer_lag = 0.0  # The processing delay that the peers report, in seconds.
+        self._peer_lag = 0.0
         self._next_hops: frozenset[NodeKey] | None = None
         """The next hops of this node's routes. None until the routes are known."""
         self._direct_peers: frozenset[NodeKey] | None = None

@@ -33,7 +33,7 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind
 
 
-class OwnRole(Behaviour):  # A background task.
+class OwnRole(Behaviour):
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self._context = context
         self._settings = settings

@@ -49,14 +49,14 @@ def with_backup_peer(
 
 def find_backup_peer(context: MeshContext, name: str, renewed: Device | None) -> Member:
     """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
-    directory = context.directory  # The cached view of the mesh's members.
+    directory = context.directory
     backup = member_at(context, name) or find_member(directory, name)
     renewed_key = renewed.wireguard if renewed is not None else None
     devices = [(peer, device) for peer, device in context.facts.devices.values() if device.wireguard != renewed_key]
     if backup.key == directory.own:
         reason = "it is the device's first peer"
     elif backup.key not in directory.members:
-        reason = "it is hidden or in quarantine"  # An offline ephemeral member, or its token was overused.
+        reason = "it is hidden or in quarantine"
     elif backup.role is not Role.PEER or not backup.record.wireguard:
         reason = "it is a client, so devices cannot connect to it"
     elif backup.record.protocol < Since.BACKUP_PEERS:
@@ -73,7 +73,7 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     """The details of a new device, with the key holder's proof that the device belongs to this node. Raises
     `LocalError`, also if another peer already has a device with this key."""
     directory = context.directory
-    others = context.facts.listings.get(details.wireguard, ())  # Facts: state derived from signed documents.
+    others = context.facts.listings.get(details.wireguard, ())
     for peer, device in others:
         if peer != directory.own:
             message = f"the device {device.name} of {directory.members[peer].record.name} has this key"

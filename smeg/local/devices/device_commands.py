@@ -134,8 +134,8 @@ class DeviceCommands:
         """This node's other devices, and the new one. Raises `LocalError`."""
         self._check_is_peer()
         name, wall = label_or_text(arguments["name"]), self._context.wall()
-        directory = self._context.directory  # The cached view of the mesh's members.
-        directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)  # Facts: derived mesh state.
+        directory = self._context.directory
+        directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
         *others, new = with_device(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
         self._check_can_publish(others, new)
         return others, new

@@ -29,14 +29,14 @@ def remembered_as_expired(context: MeshContext, devices: Iterable[Device]) -> se
     return {device.wireguard for device in devices if (device.expires, device.wireguard) in remembered}
 
 
-class DeviceExpiry(Behaviour):  # A background task.
+class DeviceExpiry(Behaviour):
     """`announce` publishes this node's saved devices, and updates their tunnels."""
 
     def __init__(self, context: MeshContext, announce: Callable[[], list[Message]]) -> None:
         self._context = context
         self._announce = announce
         self._check_at: float | None = 0.0
-        self._annexes = context.directory.facts.annexes  # Facts: state derived from signed documents.
+        self._annexes = context.directory.facts.annexes
 
     def update(self, message: Message, now: float) -> None:
         # An update in which only the time has changed causes no check. The clock may have jumped, and it takes some

@@ -19,7 +19,7 @@ from smeg.replacing import replace
 
 def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
-    directory = context.directory  # The cached view of the mesh's members.
+    directory = context.directory
     others = (*context.committer.stored.statics, *listed_by_anybody(directory.facts.annexes))
     address = choose_address(
         context.mesh, context.facts.network, directory.own, directory.members, others, int.from_bytes(details.wireguard)

@@ -31,7 +31,7 @@ def inherit_details(context: MeshContext, details: DeviceDetails, old: Device) -
     details = replace(details, typed_name=old.details.typed_name).with_disabled(old.details.disabled)
     # The annexes may not yet show this node's latest changes, but its files do.
     own, address = context.directory.own, overlay_address(context.mesh, old.wireguard)
-    devices = context.facts.devices  # Facts: state derived from signed documents.
+    devices = context.facts.devices
     others = {at: (peer, each) for at, (peer, each) in devices.items() if (each.primary_peer or peer) != own}
     if address not in device_addresses(context.facts.network, {**others, address: (own, old)}):
         return with_address(context, details)

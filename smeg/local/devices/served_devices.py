@@ -32,10 +32,10 @@ TAKEOVER_BURST = 10
 """A token bucket limits the takeovers of one device: this many at once, then one in each interval."""
 
 
-class ServedDevices(Behaviour):  # A background task.
+class ServedDevices(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._own: tuple[Device, ...] = ()
         self._served = m.DevicesServed(context.mesh, ())
         self._seen = m.DevicesSeen(context.mesh, {}, {})
@@ -57,7 +57,7 @@ class ServedDevices(Behaviour):  # A background task.
         """Recompute the served devices. `own` are this node's saved devices."""
         context, directory = self._context, self._directory
         self._own, self._is_outdated = own, False
-        devices = context.facts.devices.values()  # Facts: state derived from signed documents.
+        devices = context.facts.devices.values()
         own_keys = {device.wireguard for device in own}
         excluded = own_keys | remembered_as_expired(context, (device for _, device in devices))
         others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)

@@ -63,7 +63,7 @@ class BackupRecovery:
             case m.MembersChanged():
                 own = message.members.get(self._node)
                 self._replicated_record = own.record if own is not None else None
-            case m.FactsChanged():  # Facts: state derived from signed documents.
+            case m.FactsChanged():
                 self._replicated_annexes = message.facts.annexes.get(self._node, {})
             case m.DuplicateWasRestored():
                 self._duplicate_restored_at = message.restored

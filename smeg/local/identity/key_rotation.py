@@ -34,10 +34,10 @@ KEEP_FORMER_KEY = 120
 """Seconds for which the old key stays on disk after it expires, because its interface has to be removed first."""
 
 
-class KeyRotation(Behaviour):  # A background task.
+class KeyRotation(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._publisher = context.publisher
         self._committer = context.committer
         self._wall = context.wall
@@ -80,7 +80,7 @@ class KeyRotation(Behaviour):  # A background task.
             raise LocalError("has-devices", message, hint)
         if devices := still_valid(self._context.backup_devices, self._wall()):
             names = ", ".join(device.name for device in devices[:5])
-            message = f"the spare files of devices have the current key of this node: {names}"  # For this backup peer.
+            message = f"the spare files of devices have the current key of this node: {names}"
             hint = "remove them first: `smeg-cli device remove` on their peer, or `smeg-cli evict` on an admin"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():

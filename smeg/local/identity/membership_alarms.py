@@ -74,7 +74,7 @@ def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, ou
     return CERTIFICATE_EXPIRING.problem(message, "outdated", names=names, mesh=mesh)
 
 
-class MembershipAlarms(Behaviour):  # A background task.
+class MembershipAlarms(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._name = context.directory.mesh_name
@@ -118,7 +118,7 @@ class MembershipAlarms(Behaviour):  # A background task.
             self._warning = None
         elif schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
-            directory = self._context.directory  # The cached view of the mesh's members.
+            directory = self._context.directory
             time_limited = directory.is_time_limited(certified)
             self._warning = self._admin_warning(wall) or expiry_warning(
                 self._name, certified.expires, wall, time_limited=time_limited, outdated=directory.outdated()

@@ -37,12 +37,12 @@ class _Offer(Struct, frozen=True):
     certified: CertifiedNode
 
 
-class OwnCertificate(Behaviour):  # A background task.
+class OwnCertificate(Behaviour):
     def __init__(self, context: MeshContext, role: OwnRole, key_rotation: KeyRotation) -> None:
         self._context = context
         self._role = role
         self._key_rotation = key_rotation
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._publisher = context.publisher
         self._committer = context.committer
         self._verifier = context.verifier

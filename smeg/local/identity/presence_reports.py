@@ -36,7 +36,7 @@ class PresenceReporter(Behaviour):
 
     def __init__(self, context: MeshContext) -> None:
         self._own = context.directory.own
-        self._directory = context.directory  # The cached view of the mesh's members.
+        self._directory = context.directory
         self._publisher = context.publisher
         self._wall = context.wall
         self._up_since = 0

@@ -42,7 +42,7 @@ RETRY_AFTER_SECONDS = 10.0
 """The wait after the configured profile could not be published, for example because its alias is taken."""
 
 
-class OwnProfile(Behaviour):  # A background task.
+class OwnProfile(Behaviour):
     """Publishes the profile that commands have saved on disk, with the configured values on top."""
 
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
@@ -179,7 +179,7 @@ class OwnProfile(Behaviour):  # A background task.
 
 def _check_alias_is_free(context: MeshContext, alias: str) -> None:
     """Raise `LocalError` if the alias is the name of a DNS record, or the alias or name of another member."""
-    directory = context.directory  # The cached view of the mesh's members.
+    directory = context.directory
     directory.facts.settings.dns_records.check_is_free(alias, directory.mesh_name, "alias-taken")
     own = directory.members.get(directory.own)
     for member in directory.members.values():

@@ -24,7 +24,7 @@ DIAL_DIRECTLY_FOR = 60.0
 """Seconds for which the endpoints of a foreign record are tried. They may just be this machine's former address."""
 
 
-class ReflectorChoice(Behaviour):  # A background task.
+class ReflectorChoice(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._monitored: tuple[NodeKey, ...] = ()
@@ -57,7 +57,7 @@ class ReflectorChoice(Behaviour):  # A background task.
         stored = self._context.committer.stored
         if schedule.is_due(self._foreign_until):
             self._foreign_endpoints, self._foreign_until = (), None
-        if stored.stale:  # Restored from a backup, and not caught up yet.
+        if stored.stale:
             return []
         if self._reflectors is None:
             self._reflectors = self._choose()

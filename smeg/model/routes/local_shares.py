@@ -33,7 +33,7 @@ class LocalShares:
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
             hint = "end one with `smeg-cli unshare`, or share a wider subnet"
             raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} subnets", hint)
-        check_shareable(network, site)  # Site: the named location of a subnet.
+        check_shareable(network, site)
         mapped_subnet = _read_range(asked["range"], network) if asked.get("range") else 0
         if asked.get("both_ways") is True:
             others = replace(others, both_ways=others.both_ways | {network})

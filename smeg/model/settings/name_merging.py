@@ -57,7 +57,7 @@ class MergedNames(Struct, frozen=True):
 
 class PackedTarget(Struct, frozen=True, omit_defaults=True):
     member: bytes = b""
-    site: str = ""  # The named location of the subnet.
+    site: str = ""
     address: str = ""
 
 

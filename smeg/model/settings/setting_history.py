@@ -95,7 +95,7 @@ def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Ite
             details = (
                 "" if each.port == DNS_PORT else f"the port {each.port}",
                 "" if each.second is None else f"the second server {each.second.text(member_name)}",
-                f"the site {each.site}" if each.site else "",  # Site: the named location of a subnet.
+                f"the site {each.site}" if each.site else "",
             )
             if admin == version.by:
                 detail = f"{key.removesuffix('.')} is forwarded with {', '.join(filter(None, details))}"

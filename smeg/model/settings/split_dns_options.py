@@ -35,7 +35,7 @@ class _Entry(Struct, omit_defaults=True):
     admin: bytes
     version: int
     port: _Port = DNS_PORT
-    site: str = ""  # The named location of the server's subnet.
+    site: str = ""
     second: PackedTarget | None = None
     second_port: _Port = DNS_PORT
 

@@ -54,12 +54,12 @@ class MessageRouter:
         if key not in context.members or key in context.pruned:
             return []
         if their_relays is None:
-            return [context.detours.get(key, key)]  # The third peer that relays between the two, if any.
+            return [context.detours.get(key, key)]
         return self._hops_to_client(message, their_relays.relay)
 
     def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
         context, key = self._context, message.to
-        its_peers = {relay, *context.members.rings.upstream(key, context.pruned)}  # The peers that it dials.
+        its_peers = {relay, *context.members.rings.upstream(key, context.pruned)}
         if message.author == context.own and context.members[context.own].is_undiallable_peer:
             # Only another peer can tell the client where this node's packets come from.
             its_peers = its_peers - {context.own} or its_peers

@@ -210,7 +210,7 @@ class KeyNegotiator:
 
     def _send_next_request(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
         may_offer = now < state.last_used_at + USED_FOR and now >= state.next_offer_at and self._no_key_reason is None
-        used_for = now - state.first_used_at - self._context.margin.key_delay  # Later while peers are overloaded.
+        used_for = now - state.first_used_at - self._context.margin.key_delay
         if not is_coordinator:
             awaits_offer = may_offer and state.key is None and used_for >= ASK_FOR_OFFER_AFTER
             body = KeyMessage(Step.RESYNC, fingerprint(state.key), refusal=self._no_key_reason)

@@ -119,7 +119,7 @@ class TcpFallback:
         needed = self._needed_members()
         for key in self._initiated:
             tunnel = self._tunnels[key]
-            if key not in needed or key in context.udp_restored or context.waits_for(key):  # Or it is behind NAT.
+            if key not in needed or key in context.udp_restored or context.waits_for(key):
                 self._transition(key, Event.ENDED)
             elif key not in context.silent:
                 self._transition(key, Event.TUNNEL_ANSWERED)
@@ -149,7 +149,7 @@ class TcpFallback:
                 due.append(key)
         if not due:
             return []
-        self._next_request_at = now + REQUEST_TIMEOUT + context.margin.least  # Plus an RTT allowance.
+        self._next_request_at = now + REQUEST_TIMEOUT + context.margin.least
         # Peers that the first tunnel does not reach may need TCP themselves. They all ask the lowest key, and so meet.
         one_is_enough = self._initiated and not self._is_client()
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
