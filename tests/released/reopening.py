@@ -10,15 +10,15 @@ from typing import Any
 
 import dns.message
 import dns.rdatatype
-
 from actors.node_parts.switches import with_switches
+from smeg.edges.as_root.host_files import with_accepted
+
 from actors.runtimes.virtual import WALL_START
 from scenarios.simulated.simulation import Host, World
 from smeg.config.configuration import defaults
 from smeg.config.variables import with_variables
 from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
-from smeg.edges.as_root.host_files import with_accepted
 from smeg.edges.disk.store import Store
 from smeg.messages import NamesAccepted
 from smeg.names.dns_messages import Responder

@@ -103,11 +103,11 @@ def test_runs_are_planned_with_the_arguments_of_each_release(tmp_path: Path) -> 
 
 
 def test_names_that_the_examples_do_not_show_work_as_in_release_2(tmp_path: Path) -> None:
+    from scenarios.playing.run_record import Origin
     from scenarios.script_reading import Reading
     from smeg.keys import FROM_URL
 
     from scenarios.planned_runs import plan
-    from scenarios.playing.run_record import Origin
 
     assert b"a-b_".translate(FROM_URL) == b"a+b/"
     assert [line for line, _ in Reading("", "empty", "empty.yaml").mistakes] == [1]
