@@ -93,7 +93,7 @@ def test_only_this_machines_own_traffic_is_tried(home: Home) -> None:
 
 
 def test_nothing_is_tried_from_another_network_namespace(home: Home, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(port_probe, "_attempt", lambda address, port: address)  # So no packet can leave.
+    monkeypatch.setattr(port_probe, "_try_connect", lambda address, port: address)  # So no packet can leave.
     assert home.laptop.ask_in_process("why", "server", "--port", "80")["tried"] == []
 
 
