@@ -71,7 +71,7 @@ def test_a_peer_that_has_lost_its_role_keeps_its_connection_but_is_not_dialled_a
     assert observer.failures("refused") == 0
 
 
-def dial_back_to(node: Node, port: int, monkeypatch: pytest.MonkeyPatch) -> closing[dial_back.start_attempt]:
+def dial_back_to(node: Node, port: int, monkeypatch: pytest.MonkeyPatch) -> closing[dial_back.DialBackAttempt]:
     # A dial-back would never go to this host itself.
     monkeypatch.setattr(dial_back, "proven_endpoints", lambda _, found, __: ProvenEndpoints(tuple(found), True, True))
     member = members(HOME, {node: (Endpoint(HOST, port),)}).members[node.key]
