@@ -27,7 +27,7 @@ OUTCOMES = {
     Reason.UNREACHABLE: Outcome.SILENT,
     **dict.fromkeys((Reason.CLOSED, Reason.NO_HANDSHAKE, Reason.DENIED, *_TIMEOUTS), Outcome.ACCEPTED),
 }
-"""What became of the TCP connect in a failed attempt. For any other reason, the endpoint was not tried."""
+"""The result of the TCP connect in a failed attempt. For any other reason, the endpoint was not tried."""
 
 
 class LinkStatus:

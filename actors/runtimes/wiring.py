@@ -308,7 +308,7 @@ StateKey = tuple[type[Message], str, str]
 
 
 def state_key(state: Message) -> StateKey:
-    """What a state supersedes: those with the same type, mesh, and `source` (if several actors send the type)."""
+    """A state supersedes earlier states with this key: type, mesh, and `source` (if several actors send the type)."""
     return type(state), getattr(state, "mesh", ""), getattr(state, "source", "")
 
 

@@ -23,8 +23,8 @@ Effect = Literal["read", "update", "create"]
 """An `update` is idempotent. A `create` is not: each call creates something new, such as a token. The responses of both
 have the field `changed`."""
 Prerequisite = Literal["members", "interface", "documents"]
-"""What a command needs after the daemon's start. It waits until the `members` are loaded, or until the `interface` has
-reported its state. A command that needs the `documents` (the mesh's replicated state) is refused during the initial
+"""A command's precondition after the daemon's start. It waits until the `members` are loaded, or until the `interface`
+has reported its state. A command that needs the `documents` (the mesh's replicated state) is refused during the initial
 sync, because it could lock out members that are not known yet, or build on an outdated setting."""
 
 

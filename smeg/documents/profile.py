@@ -87,7 +87,7 @@ class Service:
 
 
 class NodeProfile(Struct, frozen=True):
-    """What a user publishes about a node. Raises `ValueError` if a value is out of bounds."""
+    """The alias, description and services of a node. Raises `ValueError` if a value is out of bounds."""
 
     alias: str = ""
     """A DNS label."""

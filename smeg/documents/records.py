@@ -111,7 +111,7 @@ class Record(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class CertifiedNode:
-    """What a verified certificate chain proves about a node. `smeg/membership/roster.py` decides if it is a member."""
+    """A node whose certificate chain has been verified. `smeg/membership/roster.py` decides if it is a member."""
 
     node: NodeKey
     wireguard: bytes

@@ -50,7 +50,7 @@ class _Enforcement(NamedTuple):
     version: int = 0
     error: str = ""
     fallback: FallbackPolicy = FallbackPolicy.OPEN
-    """What applies instead, if the rules could not be loaded."""
+    """The filtering that applies instead, if the rules could not be loaded."""
 
 
 class _TableInputs(NamedTuple):

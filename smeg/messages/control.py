@@ -88,7 +88,7 @@ class DnsRecordsApplied(Struct, frozen=True):
 
 
 class ShortNameOwner(Enum):
-    """What a contested short name (a single label, such as `web`) resolves to."""
+    """The target of a contested short name (a single label, such as `web`)."""
 
     MEMBER = auto()
     RESOLVER = auto()

@@ -31,7 +31,7 @@ class Finding(Struct, frozen=True):
 
 
 class DaemonFacts(Struct, frozen=True):
-    """What the running daemon reports about itself."""
+    """The status that the running daemon reports."""
 
     version: str
     gossip_port: int
@@ -94,7 +94,7 @@ class Firewall(Struct, frozen=True):
 
 
 class Facts(Struct, frozen=True):
-    """What `doctor` has found out about this host. A value is None or empty if it could not be determined."""
+    """The data that `doctor` has gathered on this host. A value is None or empty if it could not be determined."""
 
     version: str
     """The version of smeg-cli."""

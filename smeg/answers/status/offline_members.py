@@ -103,7 +103,7 @@ def _is_public_peer(member: Member) -> bool:
 
 
 def _provided_services(view: MeshView, member: Member) -> Iterator[str]:
-    """What a member provides to other machines, in words."""
+    """The services that a member provides to other machines, in words."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:

@@ -123,7 +123,7 @@ class Tables:
 
 
 def fallback_filtering(interface: str) -> FallbackPolicy:
-    """What filtering is in effect after the access rules failed to load. The kernel keeps the previous table, which may
+    """The filtering in effect after the access rules failed to load. The kernel keeps the previous table, which may
     be from an earlier daemon."""
     try:
         # Only real access rules have the chain `towards`. A deny-all table has just the forward chain, `passing`.

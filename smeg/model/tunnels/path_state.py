@@ -63,7 +63,7 @@ class Silence(Struct, frozen=True):
 
 
 class Cause(Enum):
-    """What a test handshake has shown about a tunnel that does not answer. The most specific come first."""
+    """The causes that a test handshake can show for a tunnel that does not answer. The most specific come first."""
 
     PORT_CLOSED = auto()
     """This node's packets do not arrive at a peer, although they reach another member."""
