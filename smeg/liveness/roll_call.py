@@ -67,9 +67,8 @@ class RollCall:
         """By epoch: the members that have answered, as bits by rank."""
         self._exempt: dict[int, int] = {}
         """By epoch: the members that had no time to answer, because they joined or came back later."""
-        self._with_unknown_list: set[int] = set()
-        self._with_known_list: set[int] = set()
-        """The epochs for which answers came that refer to an unknown list of members, and to a known one."""
+        self._newest_readable = self._newest_unreadable = -1
+        """The newest epochs for which answers came that refer to a known list of members, and to an unknown one."""
         self._epoch_limit = TokenBucket(EPOCHS_PER_INTERVAL / interval, EPOCH_BURST)
 
     @property
@@ -122,8 +121,6 @@ class RollCall:
         self._exempt[epoch] = 0
         for old in [known for known in self._seen_at if known <= epoch - KEPT_EPOCHS]:
             del self._seen_at[old], self._answers[old], self._exempt[old]
-            self._with_unknown_list.discard(old)
-            self._with_known_list.discard(old)
 
     def discount_pause(self, seconds: float) -> None:
         """This process was paused for so long. The epochs and answers of that time are still unread."""
@@ -144,8 +141,10 @@ class RollCall:
         return rank is not None and bool(self._expected >> rank & 1) and not any(bits >> rank & 1 for bits in heard)
 
     def were_answered(self, epochs: range) -> bool:
-        """Whether another member is known to have answered each of these epochs."""
-        return all(self._answers.get(epoch, 0) & ~self.ranks.bits((self._own,)) for epoch in epochs)
+        """Whether this node has read the answers of other members to each of these epochs. The first message about an
+        epoch has only early answers, so one about a later epoch must have followed."""
+        others = ~self.ranks.bits((self._own,))
+        return self._newest_readable > epochs.start and all(self._answers.get(epoch, 0) & others for epoch in epochs)
 
     # Answers.
 
@@ -154,9 +153,9 @@ class RollCall:
         new_answers: list[tuple[int, int]] = []
         for epoch, bits in self._decode(tag, items):
             if bits is None:
-                self._with_unknown_list.add(epoch)
+                self._newest_unreadable = max(self._newest_unreadable, epoch)
                 continue
-            self._with_known_list.add(epoch)
+            self._newest_readable = max(self._newest_readable, epoch)
             if new := bits & ~self._answers[epoch]:
                 self._answers[epoch] |= new
                 new_answers.append((epoch, new))
@@ -258,15 +257,13 @@ class RollCall:
         for at, bits in self._answers.items():
             if at >= oldest:
                 answered |= bits | self._exempt[at]
-        if self._majority_uses_unknown_list(oldest, answered & self._expected):
+        if self._newest_unreadable >= oldest and self._has_outdated_list(answered & self._expected):
             return []
         return [key for key in self.keys(self._expected & ~answered) if key != self._own]
 
-    def _majority_uses_unknown_list(self, oldest: int, answered: int) -> bool:
-        """Whether most others use a list that this node does not know, so that it cannot read their answers."""
-        has_readable = any(epoch >= oldest for epoch in self._with_known_list)
-        is_minority = 2 * answered.bit_count() < len(self._members) or not has_readable
-        return is_minority and any(epoch >= oldest for epoch in self._with_unknown_list)
+    def _has_outdated_list(self, answered: int) -> bool:
+        """Whether the newest answers, or those of most members, refer to a list that this node does not know."""
+        return self._newest_readable < self._newest_unreadable or 2 * answered.bit_count() < len(self._members)
 
     def _were_spaced_out(self, oldest: int, newest: int) -> bool:
         """Whether at least half the usual time lay between the epochs. A node that returns sees several at once,

@@ -3,6 +3,8 @@ verdicts."""
 
 from __future__ import annotations
 
+import pytest
+
 from smeg.documents.keys import NodeKey
 from smeg.liveness.roll_call import ANSWER_WINDOW, read
 from smeg.model.membership.members import Members, Ranks
@@ -49,6 +51,36 @@ def test_answers_by_an_unknown_list_do_not_count() -> None:
         node.receive(refresh(epoch, {epoch: strange}, strange), THIRD)
         node.pass_time(HB)
     assert node.pruned == {LAST}
+
+
+@pytest.mark.parametrize("own", [SECOND, CLIENT], ids=["peer", "client"])
+def test_a_node_whose_list_falls_behind_during_joins_waits_until_it_can_read_the_answers_again(own: NodeKey) -> None:
+    node = OneCore(own)
+    longer = [*EVERYBODY, NodeKey(b"\xff" * 32)]
+    node.receive(refresh(1, {1: all_but(LAST)}))
+    for epoch in (2, 3):
+        node.pass_time(HB)
+        node.receive(refresh(epoch, {epoch - 1: longer, epoch: longer}, longer))
+    node.pass_time(HB)
+    assert node.pruned == frozenset()
+    run_epochs(node, (4,), LAST)
+    assert node.pruned == {LAST}
+
+
+def test_a_client_prunes_no_other_client_on_the_first_answers_to_one_epoch() -> None:
+    """Heartbeats bring new epochs by UDP, while the connection that brings the answers may still be down."""
+    known = members(2, 3)
+    (peer, _), (own, late, _) = known.rings.peers, known.rings.clients
+    node = OneCore(own, known)
+    node.receive(refresh(1, {1: [key for key in known if key != late]}, known), peer)
+    for epoch in (2, 3):
+        node.pass_time(HB)
+        node.receive(refresh(epoch, {}, known), peer)
+    node.pass_time(HB)
+    assert node.pruned == frozenset()
+    node.receive(refresh(4, {4: [key for key in known if key != late]}, known), peer)
+    node.pass_time(HB)
+    assert node.pruned == {late}
 
 
 def prunings_with_one_other_list() -> set[tuple[bool, bool]]:
