@@ -75,16 +75,11 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
     errors = _error_responses()
     # The middleware in `guard.py` checks the token. This dependency only documents it in OpenAPI.
     token = Security(HTTPBearer(auto_error=False, description="The API token, or the token of a sign-in."))
-    dependencies = [token, Depends(reject_unknown_parameters)]
+    checks = [token, Depends(reject_unknown_parameters)]
     for router in (*(module.router for module in _ROUTE_MODULES), declared_operations()):
-        app.include_router(router, prefix="/api/v2", responses=errors, dependencies=dependencies)
-    app.include_router(
-        v1.router,
-        prefix=V1_PREFIX,
-        responses={code: errors[code] for code in (401, 403, 408, 413, 415, 422, 429)},
-        dependencies=dependencies,
-        tags=["predecessor"],
-    )
+        app.include_router(router, prefix="/api/v2", responses=errors, dependencies=checks)
+    v1_errors: dict[int | str, dict[str, Any]] = {code: errors[code] for code in (401, 403, 408, 413, 415, 422, 429)}
+    app.include_router(v1.router, prefix=V1_PREFIX, responses=v1_errors, dependencies=checks, tags=["predecessor"])
     install_error_handlers(app)
     app.mount("/", StaticFiles(directory=WEB_UI_FOLDER, html=True))
     return app

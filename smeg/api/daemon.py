@@ -13,32 +13,19 @@ from smeg.commands.declaration import Call, R
 from smeg.edges.serving.control_client import send
 from smeg.errors import Problem
 
-_STATUS: Mapping[str, int] = {
-    "bad-argument": 400,
-    "bad-configuration": 400,
-    "bad-name": 400,
-    "bad-query": 400,
-    "bad-request": 400,
-    "bad-rules": 400,
-    "link-invalid": 403,
-    "not-from-mesh": 403,
-    "request-too-big": 413,
-    "no-graphviz": 501,
-    "no-ping": 501,
-    "bad-reply": 502,
-    "version-unknown": 502,
-    "graphviz-failed": 502,
-    "control-failed": 503,
-    "daemon-not-running": 503,
-    "down": 503,
-    "daemon-stopped": 503,
-    "daemon-stopping": 503,
-    "no-permission": 503,
-    "not-ready": 503,
-    "mesh-not-ready": 503,
-    "busy": 503,
-    "timeout": 504,
-}
+_CODES_BY_STATUS: Mapping[int, tuple[str, ...]] = {
+    400: ("bad-argument", "bad-configuration", "bad-name", "bad-query", "bad-request", "bad-rules"),
+    403: ("link-invalid", "not-from-mesh"),
+    413: ("request-too-big",),
+    501: ("no-graphviz", "no-ping"),
+    502: ("bad-reply", "version-unknown", "graphviz-failed"),
+    503: (
+        "control-failed", "daemon-not-running", "down", "daemon-stopped", "daemon-stopping", "no-permission",
+        "not-ready", "mesh-not-ready", "busy",
+    ),
+    504: ("timeout",),
+}  # fmt: skip
+_STATUS = {code: status for status, codes in _CODES_BY_STATUS.items() for code in codes}
 
 
 def http_status(problem: Problem) -> int:
@@ -66,4 +53,3 @@ def _daemon_of(request: Request) -> Daemon:
 
 
 DaemonParam = Annotated[Daemon, Depends(_daemon_of)]
-"""The type of an operation's parameter that receives the `Daemon`."""

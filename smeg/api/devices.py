@@ -1,6 +1,7 @@
 """Implements the REST operations that generate wg-quick configuration files, for a device or for this node.
 
-A device may get a second file, which connects to a backup peer (`spare` in the JSON).
+A device may get a second file, which connects to a backup peer (`spare` in the JSON). The older `export --static`
+calls a device a static client, and makes a single file, without the mesh's DNS names.
 """
 
 from __future__ import annotations
@@ -34,8 +35,8 @@ class CreatedDevice(NewClient, Configuration, QrField):
     """The new device, with its configuration file."""
 
 
-@operation(router, Http("POST /meshes/{mesh}/devices", status=201, query=("qr",)))
-def add_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
+@operation(router, Http("POST /meshes/{mesh}/devices", name="add_device", status=201, query=("qr",)))
+def add_static_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
     """Add a device as `export --static` does, without names. The answer has the only copy of its private key."""
     mesh, name, expires = arguments["mesh"], arguments["name"], arguments.get("expires")
     client, text = add_static_client(daemon.ask, mesh, name, expires, arguments.get("dns", ()))
@@ -56,8 +57,8 @@ class FilesWithQr(NewFiles, QrFields):
     """The configuration files of a device, optionally also as QR codes."""
 
 
-@operation(router, Http("POST /meshes/{mesh}/device-files", status=201, query=("qr",)))
-def device_add(daemon: Daemon, arguments: CreateFilesRequest) -> FilesWithQr:
+@operation(router, Http("POST /meshes/{mesh}/device-files", name="device_add", status=201, query=("qr",)))
+def create_device_files(daemon: Daemon, arguments: CreateFilesRequest) -> FilesWithQr:
     """Add a phone or a computer with the WireGuard app. The answer has the only copy of its private key."""
     return _create_files(daemon, arguments, renew=False)
 

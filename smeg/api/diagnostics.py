@@ -28,6 +28,7 @@ from smeg.steps.doctor import Checkup, run_checks
 
 router = APIRouter()
 MAX_WAIT_SECONDS = 60.0
+_WaitSeconds = Annotated[float, Field(ge=0, le=MAX_WAIT_SECONDS), SECONDS]
 
 
 @router.get("/metrics", responses={200: {"content": {"text/plain": {"schema": {"type": "string"}}}}})
@@ -46,12 +47,7 @@ def doctor(daemon: Daemon, arguments: NoArguments) -> Checkup:
 async def convergence(
     daemon: DaemonParam,
     mesh: MeshInPath,
-    wait: Annotated[
-        float,
-        Field(ge=0, le=MAX_WAIT_SECONDS),
-        SECONDS,
-        Query(description="How long to wait until all agree: 5 or 5s."),
-    ] = 0.0,
+    wait: Annotated[_WaitSeconds, Query(description="How long to wait until all agree: 5 or 5s.")] = 0.0,
 ) -> Response:
     """Whether the other members have everything that this node knows of a mesh, including its last change."""
     deadline = anyio.current_time() + wait

@@ -90,6 +90,11 @@ class Rejection:
     headers: Mapping[str, str] = field(default_factory=dict)
 
 
+_TOKEN_HINT = "send `Authorization: Bearer TOKEN`; smeg-api prints the path of the token file when it starts"
+_CHALLENGE = {"www-authenticate": 'Bearer realm="smeg-api"'}
+_NO_TOKEN = Rejection(401, Problem("no-token", "the API token is missing or invalid", _TOKEN_HINT), _CHALLENGE)
+
+
 def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejection | None:
     """Check `Host`, the origin and the API token. Returns None if the request is allowed."""
     hosts = [host.lower() for host in headers.getlist("host")]
@@ -102,15 +107,8 @@ def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejectio
     if is_api and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
         return Rejection(403, Problem("foreign-origin", "cross-origin requests are not allowed", hint))
-    if is_api and path not in PUBLIC_PATHS and not _has_token(policy.token, headers):
-        return _unauthorised()
-    return None
-
-
-def _unauthorised() -> Rejection:
-    hint = "send `Authorization: Bearer TOKEN`; smeg-api prints the path of the token file when it starts"
-    challenge = {"www-authenticate": 'Bearer realm="smeg-api"'}
-    return Rejection(401, Problem("no-token", "the API token is missing or invalid", hint), challenge)
+    needs_token = is_api and path not in PUBLIC_PATHS
+    return _NO_TOKEN if needs_token and not _has_token(policy.token, headers) else None
 
 
 def check_body(method: str, headers: Headers, size: int) -> Rejection | None:
@@ -151,26 +149,29 @@ class Guard:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             return
-        method, path, headers = str(scope["method"]), str(scope["path"]), Headers(scope=scope)
-        send = _with_security_headers(send, path)
-        rejection = await self._authenticate(scope, headers) or check_body(method, headers, _content_length(headers))
+        send = _with_security_headers(send, scope["path"])
+        if rejection := await self._check_and_serve(scope, receive, send):
+            response = error_response(rejection.status, rejection.problem)
+            response.headers.update(rejection.headers)
+            await response(scope, receive, send)
+
+    async def _check_and_serve(self, scope: Scope, receive: Receive, send: Send) -> Rejection | None:
+        method, headers = scope["method"], Headers(scope=scope)
+        rejection = await self._check_access(scope, headers) or check_body(method, headers, _content_length(headers))
         address = scope["client"][0] if scope.get("client") else None
         scope[AUTHENTICATED] = SIGN_IN in scope or _has_token(self._policy.token, headers)
         sender = address, scope[AUTHENTICATED]
         bucket = self._accepted_bucket(sender) if rejection is None else self._rejected_bucket(address)
         if not bucket.take(time.monotonic()) or self._in_flight[sender] >= MAX_IN_FLIGHT:
             retry_after = {"retry-after": str(max(1, round(bucket.seconds_until_token())))}
-            rejection = Rejection(429, _TOO_MANY_REQUESTS, retry_after)
-        if rejection is None:
-            self._in_flight[sender] += 1
-            try:
-                rejection = await self._serve(scope, receive, send)
-            finally:
-                self._in_flight -= Counter([sender])  # Unlike `-= 1`, this drops a count of zero.
+            return Rejection(429, _TOO_MANY_REQUESTS, retry_after)
         if rejection is not None:
-            response = error_response(rejection.status, rejection.problem)
-            response.headers.update(rejection.headers)
-            await response(scope, receive, send)
+            return rejection
+        self._in_flight[sender] += 1
+        try:
+            return await self._serve(scope, receive, send)
+        finally:
+            self._in_flight -= Counter([sender])  # Unlike `-= 1`, this drops a count of zero.
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> Rejection | None:
         """Read the body, and call the application, unless the body or the session turns out to be invalid."""
@@ -182,33 +183,37 @@ class Guard:
             return rejection
         # The session may have been revoked while the client delayed the body.
         if self._mesh_access and SIGN_IN in scope and scope[SIGN_IN] not in self._mesh_access.sign_ins.current():
-            return _unauthorised()
+            return _NO_TOKEN
         await self._app(scope, _replay_body(body, receive), send)
         return None
 
-    async def _authenticate(self, scope: Scope, headers: Headers) -> Rejection | None:
-        """Like `check_request`, but also accepts a browser session from a mesh, and stores it in `scope[SIGN_IN]`."""
-        policy, access, path = self._policy, self._mesh_access, scope["path"]
+    async def _check_access(self, scope: Scope, headers: Headers) -> Rejection | None:
+        """Like `check_request`, but also allows this node's mesh addresses as `Host`, and browser sessions."""
+        policy, access = self._policy, self._mesh_access
         if access is not None and access.listeners.mesh_at(scope) is not None:
             policy = replace(policy, hosts=policy.hosts | {access.listeners.host(scope["server"][0])})
-        rejection = check_request(policy, path, headers)
-        if access is None or rejection is None or rejection.problem.code != "no-token":
+        rejection = check_request(policy, scope["path"], headers)
+        if access is None or rejection is not _NO_TOKEN:
             return rejection
-        if (scope["method"], path) == ("POST", SIGN_IN_PATH):
-            return None
-        try:
-            token = _bearer_token(headers)
-            sign_in = None if token is None else await access.authenticate(token, scope)
-        except SmegError as error:
-            return Rejection(http_status(error.problem), error.problem)
-        if sign_in is None:
-            return rejection
-        if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {path}".rstrip("\n")):
-            message = "a browser that has signed in with a link may not do this"
-            hint = "use smeg-cli on the machine that serves the web UI"
-            return Rejection(403, Problem("needs-api-token", message, hint))
-        scope[SIGN_IN] = sign_in
-        return None
+        is_signing_in = scope["method"] == "POST" and scope["path"] == SIGN_IN_PATH
+        return None if is_signing_in else await _check_session(access, scope, _bearer_token(headers))
+
+
+async def _check_session(access: MeshAccess, scope: Scope, token: str | None) -> Rejection | None:
+    """If `token` is that of a browser session that may make this request, store the session in `scope[SIGN_IN]`."""
+    try:
+        sign_in = None if token is None else await access.authenticate(token, scope)
+    except SmegError as error:
+        return Rejection(http_status(error.problem), error.problem)
+    if sign_in is None:
+        return _NO_TOKEN
+    # The router's patterns end in `$`, so they also match a path with a trailing newline.
+    if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {scope['path']}".rstrip("\n")):
+        message = "a browser that has signed in with a link may not do this"
+        hint = "use smeg-cli on the machine that serves the web UI"
+        return Rejection(403, Problem("needs-api-token", message, hint))
+    scope[SIGN_IN] = sign_in
+    return None
 
 
 def _content_length(headers: Headers) -> int:
@@ -230,14 +235,10 @@ async def _read_body(receive: Receive) -> bytes:
 
 def _replay_body(body: bytes, receive: Receive) -> Receive:
     """A `receive` function that first returns the body, which the guard has already read."""
-    replayed = False
+    unread: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
 
     async def replay() -> Message:
-        nonlocal replayed
-        if replayed:
-            return await receive()
-        replayed = True
-        return {"type": "http.request", "body": body, "more_body": False}
+        return unread.pop() if unread else await receive()
 
     return replay
 

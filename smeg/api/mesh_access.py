@@ -34,7 +34,7 @@ MEMBERS_MAX_AGE_SECONDS = 2.0
 SWEEP_INTERVAL_SECONDS = 30.0
 """How often the sign-ins of removed machines are revoked, even if no request arrives."""
 REFRESH_TIMEOUT_SECONDS = 10.0
-"""The timeout of `refresh`, which bounds how long an unresponsive daemon can delay a revocation."""
+"""The timeout of `refetch_machines`, which bounds how long an unresponsive daemon can delay a revocation."""
 SIGN_IN = "smeg.sign_in"
 """The ASGI scope key under which `guard.py` stores the `SignIn` of a request. Absent if the API token was used."""
 _PROXY_HEADERS = ("forwarded", "via", "x-forwarded-for", "x-real-ip")
@@ -83,7 +83,7 @@ class MeshAccess:
                     await self._update_listeners()
                     if time.monotonic() >= next_sweep:
                         next_sweep = time.monotonic() + SWEEP_INTERVAL_SECONDS
-                        await self.sweep()
+                        await self.revoke_removed_machines()
                 await asyncio.sleep(RECONCILE_INTERVAL_SECONDS)
         finally:
             self._save()
@@ -111,18 +111,18 @@ class MeshAccess:
                 response = await anyio.to_thread.run_sync(self._daemon.ask, LIST_MESHES({}))
                 addresses = {mesh["address"]: mesh["id"] for mesh in response["meshes"] if mesh.get("address")}
         finally:
-            await self.listen_at(addresses)
+            await self.listen_at(addresses)  # Even without the daemon, obsolete sockets are closed.
 
     async def listen_at(self, addresses: Mapping[str, str]) -> None:
-        """Listen at `addresses` (address to mesh id), and close the sockets of meshes without the web UI."""
+        """Listen at `addresses` (address to mesh id) too. Older sockets stay while their mesh has the web UI."""
         await self.listeners.update(addresses, lambda mesh: mesh in self.sign_ins.meshes)
 
-    async def sweep(self) -> None:
-        """Revoke the sign-ins of removed machines. Raises `SmegError`."""
+    async def revoke_removed_machines(self) -> None:
+        """Sync the meshes that have both a socket and sign-ins, unless their cache is fresh. Raises `SmegError`."""
         for mesh in {each.mesh for each in self.sign_ins.current()} & self.listeners.meshes:
             await self._sync_machines(mesh)
 
-    async def refresh(self) -> dict[str, Problem]:
+    async def refetch_machines(self) -> dict[str, Problem]:
         """Refetch the machines of all sign-ins, and revoke those of removed ones. Returns the errors by mesh id."""
         problems, deadline = {}, asyncio.get_running_loop().time() + REFRESH_TIMEOUT_SECONDS
         for mesh in {each.mesh for each in self.sign_ins.current()}:
@@ -186,14 +186,14 @@ class MeshAccess:
 
     async def _sync_machines(self, mesh: str, max_age: float = MEMBERS_MAX_AGE_SECONDS) -> Mapping[str, Machine]:
         """Refetch a mesh's machines if the cache is older than `max_age`, and revoke the sign-ins of all others.
-        Returns the members and devices that may sign in, by address."""
+        Returns those that may sign in, by address: neither disabled devices, nor the members of an overused join token,
+        which are quarantined."""
         async with self._fetch_lock:
             if mesh not in self._machine_cache or time.monotonic() - self._machine_cache[mesh][0] >= max_age:
                 response = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
-                members = (row for row in response["members"] if row["state"] != "quarantined")
-                devices = (row for row in response["statics"] if not row["disabled"])
-                machines = {row["address"]: Machine(row["node"], row["name"]) for row in members}
-                machines |= {row["address"]: Machine(row["address"], row["name"]) for row in devices}
+                members, devices = response["members"], response["statics"]
+                machines = {r["address"]: Machine(r["node"], r["name"]) for r in members if r["state"] != "quarantined"}
+                machines |= {r["address"]: Machine(r["address"], r["name"]) for r in devices if not r["disabled"]}
                 self._machine_cache[mesh] = time.monotonic(), machines
                 in_mesh = (each for each in self.sign_ins.current() if each.mesh == mesh)
                 if removed := [each for each in in_mesh if each.address not in machines]:

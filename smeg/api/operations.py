@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from inspect import Parameter, Signature, getdoc, signature
 from typing import Annotated, Any, TypeVar, get_type_hints
 
@@ -19,6 +19,8 @@ from smeg.commands.declaration import A, Command, Http, R
 T = TypeVar("T")
 Function = Callable[[Daemon, A], T]
 F = TypeVar("F", bound=Callable[..., object])
+_QUERY_SUFFIX = "_"
+"""Turns the name of a query parameter into an identifier, because it may be a keyword of Python, such as `for`."""
 
 
 def declared_operations() -> APIRouter:
@@ -26,8 +28,8 @@ def declared_operations() -> APIRouter:
     router = APIRouter()
     for command in COMMANDS:
         if command.http is not None:
-            name, forward = command.name.replace("-", "_"), _forwarder(command)
-            _add_route(router, command.http, name, command.summary, command.arguments, command.answer, forward)
+            name, hints = command.name.replace("-", "_"), {"arguments": command.arguments, "return": command.answer}
+            _add_route(router, command.http, _forwarder(command), hints, name=name, summary=command.summary)
     return router
 
 
@@ -40,27 +42,28 @@ def operation(router: APIRouter, http: Http) -> Callable[[F], F]:
     The function takes `daemon` and `arguments`, and optionally `request`."""
 
     def add(function: F) -> F:
-        hints, summary = get_type_hints(function), getdoc(function) or ""
-        _add_route(router, http, function.__name__, summary, hints["arguments"], hints["return"], function)
+        name, summary = function.__name__, getdoc(function) or ""
+        _add_route(router, http, function, get_type_hints(function), name=name, summary=summary)
         return function
 
     return add
 
 
 def _add_route(
-    router: APIRouter, http: Http, name: str, summary: str, arguments: type, answer: type, function: Callable[..., Any]
+    router: APIRouter, http: Http, function: Callable[..., Any], hints: Mapping[str, Any], *, name: str, summary: str
 ) -> None:
-    """Register `function` as a route. `arguments` and `answer` are the types of its request and its response."""
+    """Register `function` as a route. `hints` has the types of its `arguments` and of its `return` value."""
     takes_request = "request" in signature(function).parameters
 
     def endpoint(daemon: Daemon, request: Request, body: Any = None, **parameters: object) -> Response:
-        values = {name.removesuffix("_"): value for name, value in parameters.items() if value is not None}
+        values = {key.removesuffix(_QUERY_SUFFIX): value for key, value in parameters.items() if value is not None}
         if body is not None:
             values |= body.model_dump(exclude_none=True)
-        return json(function(daemon, values, *([request] if takes_request else [])), http.status)
+        result = function(daemon, values, request) if takes_request else function(daemon, values)
+        return json(result, http.status)
 
     # FastAPI takes the inputs of an operation from its signature.
-    endpoint.__signature__ = Signature(list(_parameters(http, arguments)))  # type: ignore[attr-defined]
+    endpoint.__signature__ = Signature(list(_parameters(http, hints["arguments"])))  # type: ignore[attr-defined]
     router.add_api_route(
         http.path,
         endpoint,
@@ -68,7 +71,7 @@ def _add_route(
         name=http.name or name,
         description=summary,
         status_code=http.status,
-        response_model=response_type(answer),
+        response_model=response_type(hints["return"]),
     )
 
 
@@ -84,9 +87,8 @@ def _parameters(http: Http, arguments: type) -> Iterator[Parameter]:
         if f"{{{name}}}" in http.path:
             yield parameter(name, Annotated[request_type(field.type), Path(**field_documentation(arguments, name))])
         elif http.method in ("GET", "DELETE") or name in http.query:
-            # The name may be a keyword of Python, such as `for`.
             query = Query(alias=name, **field_documentation(arguments, name))
-            yield parameter(f"{name}_", Annotated[request_type(field.type), query], field.is_required)
+            yield parameter(name + _QUERY_SUFFIX, Annotated[request_type(field.type), query], field.is_required)
         else:
             in_body.append(name)
     if in_body:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
-from types import GenericAlias, UnionType
+from types import GenericAlias, NoneType, UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from fastapi import Path, Query
@@ -73,10 +73,6 @@ def case_insensitive(*words: str) -> FromText:
     return FromText(lambda text: normalised_text(text).lower(), forms)
 
 
-def _whole_seconds(text: str) -> int:
-    return round(notation.seconds(text))
-
-
 def _subnet(text: str) -> str:
     try:
         return str(read_network(notation.single_spaced(text)))
@@ -85,7 +81,8 @@ def _subnet(text: str) -> str:
 
 
 def _dns_label(text: str, parse: Callable[[str], str] = label) -> str:
-    """Parse a name. The parser's error has the form "is 'x'…", and is reworded to state the syntax of valid names."""
+    """Parse a name. The error "is 'a_b' (did you mean a-b?)" becomes "'a_b' is not <the rule> (did you mean a-b?)".
+    Like all parsers of configuration values, `parse` words its errors to follow the name of a key."""
     try:
         return parse(text)
     except ValueError as error:
@@ -95,17 +92,14 @@ def _dns_label(text: str, parse: Callable[[str], str] = label) -> str:
 
 def _dns_label_as_typed(text: str) -> str:
     """Validate a name, but keep its original spelling."""
-    return _dns_label(text) and text
+    _dns_label(text)
+    return text
 
 
 def _service(text: str) -> str:
     if not re.fullmatch(_SERVICE_PATTERN, text):
         raise ValueError("should have only letters and digits, with single hyphens between them")
     return text
-
-
-def _alias(text: str) -> str:
-    return _dns_label(text) if text.strip() else ""
 
 
 def _ipv4_network(text: str) -> str:
@@ -122,11 +116,10 @@ def _token_or_code(text: str) -> str:
 
 INTEGER = FromText(notation.whole_number, "[0-9]{1,9}")
 SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
-DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
+DURATION = FromText(lambda text: round(notation.seconds(text)), f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 Label = Annotated[str, FromText(_dns_label)]
 """A name, possibly in Unicode, converted to a DNS label."""
-Alias = Annotated[str, FromText(_alias)]
-"""A label, or an empty string."""
+Alias = Annotated[str, FromText(lambda text: _dns_label(text) if text.strip() else "")]
 Name = Annotated[str, Field(min_length=1, max_length=128), AfterValidator(lambda text: text.strip() or text)]
 """A mesh or a node: its name, its id, or a unique prefix of its id."""
 Token = Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(extract_token)]
@@ -159,6 +152,7 @@ _TYPE_BY_FORMAT: Mapping[ValueFormat, Any] = {
 def request_type(hint: Any) -> Any:
     """The pydantic type that parses an argument declared as `hint` in `smeg/commands/`."""
     if get_origin(hint) in (Union, UnionType):
+        assert get_args(hint)[1:] == (NoneType,), "the only supported union is `X | None`"
         return request_type(get_args(hint)[0]) | None
     hint, constraints = get_args(hint) if get_origin(hint) is Annotated else (hint, Constraints())
     if constraints.format in _TYPE_BY_FORMAT:

@@ -34,18 +34,14 @@ def error_response(status: int, problem: Problem) -> Response:
     return json({"error": problem_fields(problem)}, status)
 
 
-def _v1_error(problem: Problem) -> Response:
-    """An error in the form of the older API under `V1_PREFIX`: `{"error": "…"}`."""
-    status = 400 if problem.code == "no-token" else http_status(problem)
-    return json({"error": str(Problem(**problem_fields(problem)))}, status)
-
-
 def install_error_handlers(app: FastAPI) -> None:
     @app.exception_handler(SmegError)
     def smeg_error(request: Request, error: SmegError) -> Response:
-        if request.url.path.startswith(f"{V1_PREFIX}/"):
-            return _v1_error(error.problem)
-        return error_response(http_status(error.problem), error.problem)
+        problem, status = error.problem, http_status(error.problem)
+        if request.url.path.startswith(f"{V1_PREFIX}/"):  # The errors of this older API are plain strings.
+            text = str(Problem(**problem_fields(problem)))
+            return json({"error": text}, 400 if problem.code == "no-token" else status)
+        return error_response(status, problem)
 
     @app.exception_handler(RequestValidationError)
     def invalid_request(request: Request, error: RequestValidationError) -> Response:
@@ -84,20 +80,26 @@ def reject_unknown_parameters(request: Request) -> None:
 def _validation_message(error: Any) -> str:
     """Format a pydantic validation error: the field, the value that was sent, and what is wrong with it."""
     location, *field_path = error["loc"]
+    field = field_path[0] if field_path else location
     reason = str((error.get("ctx") or {}).get("error", "")) or error["msg"]
     match error["type"]:
         case "json_invalid":
             return f"{location}: is not valid JSON at character {field_path[-1]}: {reason}"
         case "missing":
-            return f"{field_path[0] if field_path else location} is missing"
+            return f"{field} is missing"
         case "extra_forbidden":
-            return f"{short_repr(field_path[0])} is not known"
+            return f"{short_repr(field)} is not known"
         case "too_long" if field_path:
-            return f"{field_path[0]}: {len(error['input'])} are too many; at most {error['ctx']['max_length']} fit"
-    if not field_path or field_path[0] in _SECRET_FIELDS:
-        return f"{field_path[0] if field_path else location}: {reason}"
-    # Put the value first. pydantic's messages start like "Input should be", and ours with a verb or with the value.
-    reason, value = re.sub("^(Input|String|List) (?=should)", "", reason), short_repr(error["input"])
+            return f"{field}: {len(error['input'])} are too many; at most {error['ctx']['max_length']} fit"
+    if not field_path or field in _SECRET_FIELDS:
+        return f"{field}: {reason}"
+    return f"{field}: {_with_value_first(reason, short_repr(error['input']))}"
+
+
+def _with_value_first(reason: str, value: str) -> str:
+    """Make the value the subject: pydantic's "Input should be …" becomes "5 should be …", and our validators'
+    "is 5, which is …" and "is …" become "5 is …". Any other reason stays."""
+    reason = re.sub("^(Input|String|List) (?=should)", "", reason)
     reason = reason.replace(f"is {value}, which ", f"{value} ")
-    lacks_value = re.match("(should|is|has) ", reason) and value not in reason
-    return f"{field_path[0]}: {value} {reason}" if lacks_value else f"{field_path[0]}: {reason}"
+    lacks_subject = reason.startswith(("should ", "is ", "has ")) and value not in reason
+    return f"{value} {reason}" if lacks_subject else reason

@@ -20,6 +20,7 @@ from smeg.steps.pings import Pinged, ping_destination
 router = APIRouter()
 Format = Literal["json", "dot", "mermaid", "svg", "png"]
 _GRAPH_TYPES = {"dot": "text/vnd.graphviz", "mermaid": "text/vnd.mermaid", "svg": "image/svg+xml", "png": "image/png"}
+_GRAPH_CONTENT: dict[str, object] = {media_type: {} for media_type in _GRAPH_TYPES.values()}
 
 
 class PingRequest(TypedDict):
@@ -35,11 +36,7 @@ def ping(daemon: Daemon, arguments: PingRequest) -> Pinged:
     return ping_destination(daemon.ask(WHY({"destination": arguments["node"]})), arguments.get("count", 3), daemon.ask)
 
 
-@router.get(
-    "/graph",
-    response_model=response_model(GraphFields),
-    responses={200: {"content": {kind: {} for kind in _GRAPH_TYPES.values()}}},
-)
+@router.get("/graph", response_model=response_model(GraphFields), responses={200: {"content": _GRAPH_CONTENT}})
 def graph(
     daemon: DaemonParam,
     mesh: Annotated[list[Name], Query(default_factory=list, max_length=64, description="Only these meshes.")],

@@ -74,14 +74,8 @@ class Connection(H11Protocol):
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
         if evictable := [each for each in others if each._is_evictable]:
             counts = Counter(each._client_address for each in evictable)
-            victim = min(
-                evictable,
-                key=lambda each: (
-                    -max(counts[each._client_address], FAIR_SHARE_PER_ADDRESS),
-                    each._is_authenticated,
-                    each._opened_at,
-                ),
-            )
+            crowding = {address: max(count, FAIR_SHARE_PER_ADDRESS) for address, count in counts.items()}
+            victim = min(evictable, key=lambda c: (-crowding[c._client_address], c._is_authenticated, c._opened_at))
             # `close` would wait for a client that does not read.
             victim.transport.abort()
             self.connections.discard(victim)

@@ -51,8 +51,8 @@ def shares(daemon: Daemon, arguments: NoArguments) -> ShareList:
 def share(daemon: Daemon, arguments: ShareSubnetRequest) -> Shared:
     """Make this host a subnet router. `as` adds a mapped subnet (1:1 NAT), for subnets that overlap."""
     translate, both_ways = arguments.get("translate", True), arguments.get("both_ways", False)
-    network, site, mapped_subnet = arguments["network"], arguments.get("site"), arguments.get("as") or ""
-    result = share_network(daemon.ask, network, site, translate, mapped_subnet, both_ways)
+    network, site, mapped = arguments["network"], arguments.get("site"), arguments.get("as") or ""
+    result = share_network(daemon.ask, network, site, translate=translate, mapped_subnet=mapped, both_ways=both_ways)
     return {**result, **daemon.ask(SHARES({}))}
 
 
@@ -62,14 +62,14 @@ def unshare(daemon: Daemon, arguments: SubnetArguments) -> ChangedShares:
     return _with_share_list(daemon, daemon.ask(UNSHARE(arguments)))
 
 
-@operation(router, Http("PUT /meshes/{mesh}/ipv4", query=("range",)))
-def ask_for_ipv4(daemon: Daemon, arguments: EnableIpv4Request) -> ChangedShares:
+@operation(router, Http("PUT /meshes/{mesh}/ipv4", name="ask_for_ipv4", query=("range",)))
+def enable_mesh_ipv4(daemon: Daemon, arguments: EnableIpv4Request) -> ChangedShares:
     """Give all members IPv4 addresses."""
     return _with_share_list(daemon, enable_ipv4(daemon.ask, arguments["mesh"], arguments.get("range") or ""))
 
 
-@operation(router, Http("DELETE /meshes/{mesh}/ipv4"))
-def ask_for_none(daemon: Daemon, arguments: InMesh) -> ChangedShares:
+@operation(router, Http("DELETE /meshes/{mesh}/ipv4", name="ask_for_none"))
+def disable_mesh_ipv4(daemon: Daemon, arguments: InMesh) -> ChangedShares:
     """Turn IPv4 off. Members keep their addresses while one of them shares an IPv4 subnet or requests IPv4."""
     return _with_share_list(daemon, disable_ipv4(daemon.ask, arguments["mesh"]))
 

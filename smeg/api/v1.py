@@ -24,7 +24,6 @@ from smeg.commands.routes import PLAN, ROUTES, PeerRow, RouteRow
 from smeg.errors import LocalError, SmegError
 
 _NANOSECONDS_PER_SECOND = 1_000_000_000
-"""smegd reports the keepalive interval in nanoseconds."""
 
 
 class OldError(BaseModel):
@@ -161,8 +160,7 @@ def _old_mesh(daemon: Daemon, name: str) -> dict[str, Any]:
     routes = daemon.ask(ROUTES({"mesh": mesh_id}))["routes"]
     try:
         peers = {row["public_key"]: row for row in daemon.ask(PLAN({"mesh": mesh_id}))["peers"]}
-    except SmegError:
-        # The interface is not set up yet.
+    except SmegError:  # The interface is not set up yet.
         peers = {}
     nodes = [_old_node(row, routes, peers.get(row["wireguard"])) for row in member_list["members"]]
     return {"meshid": mesh_id, "nodes": {node["wgHost"]: node for node in nodes}}

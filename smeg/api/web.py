@@ -37,8 +37,8 @@ def _access_of(request: Request) -> MeshAccess:
 AccessParam = Annotated[MeshAccess, Depends(_access_of)]
 
 
-@router.post("/meshes/{mesh}/web-links", status_code=201, response_model=response_model(WebLink))
-async def web(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Response:
+@router.post("/meshes/{mesh}/web-links", name="web", status_code=201, response_model=response_model(WebLink))
+async def create_web_link(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Response:
     """Serve the web UI at this node's address in a mesh, and create a link that signs in one browser."""
     members = await anyio.to_thread.run_sync(daemon.ask, MEMBERS({"mesh": mesh}))
     mesh_id, name = members["mesh"]["id"], members["mesh"]["name"]
@@ -47,22 +47,23 @@ async def web(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Res
         message = f"this machine has no interface with its address in {name}"
         raise LocalError("no-mesh-address", message, "see `smeg-cli status`")
     port = access.listeners.port
-    blocked, unchecked = await anyio.to_thread.run_sync(_blocked_machines, daemon, members, address, port)
+    blocked, skipped = await anyio.to_thread.run_sync(_blocked_machines, daemon, members, address, port)
     secret = access.sign_ins.new_link(mesh_id)
     await access.listen_at({address: mesh_id})
     link = f"http://{access.listeners.host(address)}/#link={secret}"
     response = WebLink(
-        mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=blocked, unchecked=unchecked, changed=True
+        mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=blocked, unchecked=skipped, changed=True
     )
     return json(response, 201)
 
 
 def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: int) -> tuple[list[str], int]:
-    """The names of the machines that the access rules block from the port, and the number of unchecked machines."""
+    """The names of the machines that the access rules block from the port, and how many were not checked."""
     mesh = members["mesh"]["id"]
     if daemon.ask(RULES({"mesh": mesh}))["text"] is None:
         return [], 0
-    others = [(row["name"], row["address"]) for row in members["statics"] if not row["disabled"]]
+    devices = members["statics"]
+    others = [(row["name"], row["address"]) for row in devices if not row["disabled"]]
     others += [(row["name"], row["address"]) for row in members["members"] if not row["self"]]
     blocked = [
         name
@@ -76,7 +77,7 @@ def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: i
 async def web_list(access: AccessParam) -> Response:
     """Where the web UI is served in meshes, and the browsers that have signed in with a link."""
     # Ignore errors: sign-ins must be listable and removable while the daemon is down.
-    await access.refresh()
+    await access.refetch_machines()
     pages = sorted(f"http://{access.listeners.host(address)}/" for address in access.listeners.addresses)
     return json(WebState(pages=pages, sign_ins=_rows(access, access.sign_ins.current())))
 
@@ -98,9 +99,9 @@ async def web_remove(
     name: Annotated[str, Path(max_length=128, description="The id of a sign-in, or the name of its machine.")],
 ) -> Response:
     """End a sign-in, or all sign-ins of a member or device, also those from before it was renamed."""
-    # `refresh` revokes the sign-ins of removed machines. The response must list those too.
+    # Refetching revokes the sign-ins of removed machines. The response must list those too.
     before = access.sign_ins.current()
-    problems = await access.refresh()
+    problems = await access.refetch_machines()
     ended = access.matching_sign_ins(name, (*before, *access.sign_ins.current()))
     # Even with an empty list, this retries the write of an earlier revocation that has failed.
     access.sign_ins.end(ended)
@@ -109,9 +110,10 @@ async def web_remove(
         if problem := next(iter(problems.values()), None):
             message += f", but the current names are not known: {problem.message}"
         raise LocalError("unknown-sign-in", message, "see `smeg-cli web list`")
-    is_id = all(each.id == name.lower() for each in ended)
-    unchecked = [] if is_id else [each for each in access.sign_ins.current() if each.mesh in problems]
-    return json(RemovedSignIns(ended=_rows(access, ended), unchecked=_rows(access, unchecked), changed=True))
+    # Where the current names are not known, a remaining sign-in may belong to a machine with this name.
+    matched_by_id = all(each.id == name.lower() for each in ended)
+    uncertain = [] if matched_by_id else [each for each in access.sign_ins.current() if each.mesh in problems]
+    return json(RemovedSignIns(ended=_rows(access, ended), unchecked=_rows(access, uncertain), changed=True))
 
 
 class SigningInBody(Body):
@@ -134,8 +136,7 @@ async def sign_out(access: AccessParam, request: Request) -> Response:
 
 
 def _rows(access: MeshAccess, sign_ins: Iterable[SignIn]) -> list[SignInRow]:
-    def row(each: SignIn) -> SignInRow:
-        name = access.machine_of(each).name
-        return SignInRow(id=each.id, name=name, address=each.address, created=each.created, expires=each.expires)
-
-    return [row(each) for each in sign_ins]
+    return [
+        SignInRow(id=s.id, name=access.machine_of(s).name, address=s.address, created=s.created, expires=s.expires)
+        for s in sign_ins
+    ]

@@ -55,9 +55,17 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
     if index is None or words[index] not in _TRANSLATED_COMMANDS:
         return list(words)
     command = RENAMED_COMMANDS.get(words[index], words[index])
-    removed = REMOVED_OPTIONS.get(command, {})
-    arguments = NOW_POSITIONAL.get(command, {})
-    remaining = list(words[index + 1 :])
+    positional, others = _extract_positional(command, words[index + 1 :])
+    if any(word.startswith("-") for word in positional) and "--" not in others:
+        # After `--`, words that begin with a dash are not options.
+        return [*words[:index], command, *others, "--", *positional]
+    return [*words[:index], command, *positional, *others]
+
+
+def _extract_positional(command: str, words: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Split the words after a command into the values of its old options, in their new order, and the other words."""
+    removed, arguments = REMOVED_OPTIONS.get(command, {}), NOW_POSITIONAL.get(command, {})
+    remaining = list(words)
     values: dict[str, str] = {}
     others: list[str] = []
     while remaining:
@@ -72,11 +80,7 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
             values[arguments[name]] = value if equals else remaining.pop(0)
         else:
             others.append(name + equals + value)
-    positional = [values[name] for name in dict.fromkeys(arguments.values()) if name in values]
-    if any(word.startswith("-") for word in positional) and "--" not in others:
-        # After `--`, words that begin with a dash are not options.
-        return [*words[:index], command, *others, "--", *positional]
-    return [*words[:index], command, *positional, *others]
+    return [values[name] for name in dict.fromkeys(arguments.values()) if name in values], others
 
 
 def _command_index(words: Sequence[str]) -> int | None:

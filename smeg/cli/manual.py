@@ -127,9 +127,9 @@ def manual_page(program: click.Group, name: str) -> str:
         f".B {_escaped(name)}",
         "[\\fIOPTIONS\\fR] \\fICOMMAND\\fR [\\fIARGUMENTS\\fR]",
         ".SH DESCRIPTION",
+        *_help_lines(program),
+        ".SH COMMANDS",
     ]
-    lines += _paragraph_lines(_paragraphs(program))
-    lines.append(".SH COMMANDS")
     for command_name, command in subcommands(program).items():
         lines += _command_lines(command, click.Context(command, info_name=command_name, parent=context), command_name)
     lines += [".SH OPTIONS OF EVERY COMMAND", "They can come before or after the command."]
@@ -152,7 +152,7 @@ def _command_lines(command: click.Command, context: click.Context, name: str) ->
     own = _own_options(command)
     options = " [\\fIOPTIONS\\fR]" if own else ""
     yield f".SS {_escaped(' '.join([name, *arguments]))}{options}"
-    yield from _paragraph_lines(_paragraphs(command))
+    yield from _help_lines(command)
     for option in own:
         yield from _option_lines(option, context)
 
@@ -164,15 +164,11 @@ def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[s
         yield from (".TP", f"\\fB{_escaped(names)}\\fR", _escaped(" ".join(help_text.split())) or "\\&")
 
 
-def _paragraph_lines(paragraphs: list[str]) -> Iterator[str]:
-    for number, paragraph in enumerate(paragraphs):
-        yield from ([".PP"] if number else [])
-        yield _escaped(paragraph) or "\\&"
-
-
-def _paragraphs(command: click.Command) -> list[str]:
-    text = inspect.cleandoc(command.help or "")
-    return [" ".join(part.split()) for part in re.split(r"\n\s*\n", text)] or [""]
+def _help_lines(command: click.Command) -> Iterator[str]:
+    for number, paragraph in enumerate(re.split(r"\n\s*\n", inspect.cleandoc(command.help or ""))):
+        if number > 0:
+            yield ".PP"
+        yield _escaped(" ".join(paragraph.split())) or "\\&"
 
 
 def _escaped(text: str) -> str:

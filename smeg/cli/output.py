@@ -42,25 +42,20 @@ _PIPED_LABELS = {
 def sanitise(text: str) -> str:
     """Decode punycode names in `text`, and escape control characters, bidi overrides and lone surrogates."""
     text = readable(text)
-    if text.isprintable():
-        return text
-    return "".join(
-        c if c.isprintable() or not without_shaping(c) else c.encode("unicode_escape").decode("ascii") for c in text
-    )
+    return text if text.isprintable() else "".join(map(_escape_if_unsafe, text))
+
+
+def _escape_if_unsafe(character: str) -> str:
+    # Some scripts and emoji need the zero-width shaping characters: joiners, bidi marks and tag letters.
+    is_shaping = without_shaping(character) == ""
+    return character if character.isprintable() or is_shaping else character.encode("unicode_escape").decode("ascii")
 
 
 _STATE_COLOURS: Mapping[str, str] = {
-    "online": "green",
-    "unreachable": "red",
-    "active": "green",
-    "healthy": "green",
-    "chosen": "green",
-    "daemon-down": "yellow",
-    "never-connected": "yellow",
+    **dict.fromkeys(("online", "active", "healthy", "chosen"), "green"),
+    **dict.fromkeys(("daemon-down", "never-connected", "waiting", "quarantined"), "yellow"),
+    **dict.fromkeys(("unreachable", "not healthy"), "red"),
     "standby": "blue",
-    "waiting": "yellow",
-    "quarantined": "yellow",
-    "not healthy": "red",
 }
 TERMINAL_STATE_NAMES = {"alive": "online", "pruned": "offline"}
 """Friendlier names of member states, for terminals only."""
@@ -215,7 +210,6 @@ def terminal_width() -> int:
 
 
 def _display_width(text: str) -> int:
-    """The width of `text` in terminal cells, where some characters take two and others none."""
     return len(text) if text.isascii() or not sys.stdout.isatty() else width_on_terminal(text)
 
 

@@ -1,6 +1,7 @@
 """Defines the click parameter types and options that commands share, with tab completion of names from the daemon.
 
 Some types are plain functions, which click accepts: each takes the typed text, and raises `click.BadParameter`.
+An omitted MESH argument defaults to this node's only mesh; `only_mesh` finds it, or explains why there is none.
 """
 
 from __future__ import annotations
@@ -174,10 +175,11 @@ class MeshArgument(click.Argument):
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
         names = [str(each.name) for each in _arguments(ctx)]
-        values = [opts.get(name) for name in names]
-        if not isinstance(values[-1], str) and self._is_omitted(ctx, values[:-1]):
-            # Mutate `opts` in place: click passes the same dictionary to the later arguments.
-            cast("dict[str, Any]", opts).update(zip(names, [values[-1], *values[:-1]], strict=True))
+        *earlier, last = (opts.get(name) for name in names)
+        last_is_unset = not isinstance(last, str)  # It is then click's marker for "no value".
+        if last_is_unset and self._is_omitted(ctx, earlier):
+            # This argument takes the marker. Mutate `opts` in place: click passes it on to the later arguments.
+            cast("dict[str, Any]", opts).update(zip(names, [last, *earlier], strict=True))
         return super().handle_parse_result(ctx, opts, args)
 
     def _is_omitted(self, ctx: click.Context, values: Sequence[object]) -> bool:
@@ -196,10 +198,11 @@ class MeshArgument(click.Argument):
         """If MESH was omitted, or this node has only one mesh, complete the next argument instead."""
         later = _arguments(ctx)[1:] if self.type is MESH else []
         missing = [each for each in later if ctx.get_parameter_source(str(each.name)) is not _FROM_COMMAND_LINE]
-        if len(missing) < len(later):
+        is_omitted = missing != later  # The typed words have been shifted to the later arguments.
+        if is_omitted:
             return missing[0].shell_complete(ctx, incomplete) if missing else []
-        if missing and len(_known_meshes(ctx)) <= 1 and (items := missing[0].shell_complete(ctx, incomplete)):
-            return items
+        if missing and len(_known_meshes(ctx)) <= 1:
+            return missing[0].shell_complete(ctx, incomplete) or super().shell_complete(ctx, incomplete)
         return super().shell_complete(ctx, incomplete)
 
 

@@ -23,7 +23,7 @@ from smeg.cli.legacy_syntax import translate_legacy_syntax
 from smeg.cli.output import print_labelled
 from smeg.cli.parameters import one_of
 from smeg.cli.sections import SectionedGroup
-from smeg.cli.settings import FORMATS, MACHINE_FORMATS, CliSettings, write_json, write_yaml
+from smeg.cli.settings import FORMATS, MACHINE_FORMATS, CliSettings
 from smeg.cli.suggestions import advice_for
 from smeg.commands.values import ProblemRow
 from smeg.edges.system.argument_types import seconds
@@ -96,6 +96,7 @@ class Program(SectionedGroup):
         standalone_mode: bool = True,
         **extra: Any,
     ) -> Any:
+        """Run a command, and exit. `standalone_mode` is ignored, because this method reports all errors itself."""
         # Skip the garbage collection at exit, which takes a tenth of a short command's run time.
         atexit.register(gc.freeze)
         open_closed_streams()
@@ -105,7 +106,8 @@ class Program(SectionedGroup):
                 stream.reconfigure(errors="backslashreplace")
         words = list(sys.argv[1:] if args is None else args)
         try:
-            status = super().main(translate_legacy_syntax(words), prog_name or "smeg-cli", complete_var, False, **extra)
+            translated = translate_legacy_syntax(words)
+            status = super().main(translated, prog_name or "smeg-cli", complete_var, standalone_mode=False, **extra)
             sys.stdout.flush()
         except BrokenPipeError:
             _exit(FAILED)
@@ -124,17 +126,16 @@ def _machine_format(words: Sequence[str]) -> str | None:
     if "--json" in words:
         return "json"
     words = [word.lower() for word in words]
-    pairs = {*pairwise(words), *(word.partition("=")[::2] for word in words)}
-    return next((name for name in MACHINE_FORMATS if ("--format", name) in pairs), None)
+    asked = (name for name in MACHINE_FORMATS if f"--format={name}" in words or ("--format", name) in pairwise(words))
+    return next(asked, None)
 
 
 def _fail(error: Exception, machine_format: str | None) -> NoReturn:
     problem, status = _classify(error)
     # If standard output has failed, another write could flush the rest of the buffered result.
     if machine_format is not None and not is_output_error(error):
-        write = write_yaml if machine_format == "yaml" else write_json
         with suppress(OSError):
-            write({"error": problem_fields(problem)})
+            CliSettings(format=machine_format).write({"error": problem_fields(problem)})
     with suppress(OSError):
         report_error(problem)
     _exit(status)

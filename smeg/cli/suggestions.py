@@ -5,7 +5,7 @@ The equivalent is never run, because the input can be ambiguous: `logout` may me
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 SUGGESTIONS: Mapping[str, str] = {
     "--help": "help",
@@ -88,19 +88,24 @@ EXPLANATIONS: Mapping[str, str] = {
 
 def advice_for(words: Sequence[str]) -> str | None:
     """The error message for a command line that matches one of the tables above, otherwise None."""
-    first, *rest = words
-    options = [word.partition("=")[0] for word in rest if word.startswith("--")]
-    for second in (*rest[:1], *options, ""):
-        typed = f"{first} {second}".strip()
-        key = second if first in ("up", "set") and second in options else typed
-        if commands := _lookup(SUGGESTIONS, key):
-            advice = f"Did you mean {' or '.join(f'`smeg-cli {command}`' for command in commands)}?"
-        elif explanations := _lookup(EXPLANATIONS, key):
-            advice = f"{explanations[0]}."
-        else:
-            continue
-        return f"No such {f'option {second!r}' if second in options else f'command {typed!r}'}. {advice}"
+    for key, description in _candidates(*words):
+        if commands := [f"`smeg-cli {command}`" for command in _lookup(SUGGESTIONS, key)]:
+            return f"No such {description}. Did you mean {' or '.join(commands)}?"
+        if explanations := _lookup(EXPLANATIONS, key):
+            return f"No such {description}. {explanations[0]}."
     return None
+
+
+def _candidates(command: str, *rest: str) -> Iterator[tuple[str, str]]:
+    """The inputs to look up, the most specific first, each with its description for the error message."""
+    options = [word.partition("=")[0] for word in rest if word.startswith("--")]
+    for word in (*rest[:1], *options):
+        typed = f"{command} {word}".strip()
+        if word in options:
+            yield word if command in ("up", "set") else typed, f"option {word!r}"
+        else:
+            yield typed, f"command {typed!r}"
+    yield command.strip(), f"command {command.strip()!r}"
 
 
 def _lookup(table: Mapping[str, str], typed: str) -> list[str]:

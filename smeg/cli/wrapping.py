@@ -14,7 +14,8 @@ from typing import TextIO
 
 import click
 
-_WORD = re.compile(r"( *)((?:(?:^|(?<=: ))(?:sudo |smeg-cli |ch(?:mod|own) )[^`]*$|`[^`]*`|[^ ])+)")
+_COMMAND_TO_END_OF_LINE = r"(?:^|(?<=: ))(?:sudo|smeg-cli|chmod|chown) [^`]*$"
+_WORD = re.compile(rf"( *)((?:{_COMMAND_TO_END_OF_LINE}|`[^`]*`|[^ ])+)")
 """Matches the spaces before a word, and the word. A whole command counts as one word."""
 
 
@@ -35,8 +36,10 @@ def _wrap_line(text: str, width: int, prefix: str) -> str:
         return prefix + text
     lines, indent = [prefix], width_on_terminal(prefix)
     for gap, word in _WORD.findall(text):
-        # Do not break right after the prefix if the word is too long for any line.
-        if width_on_terminal(lines[-1] + gap + word) <= width or (not gap and width_on_terminal(word) > width):
+        fits = width_on_terminal(lines[-1] + gap + word) <= width
+        # A break right after the prefix is useless if the word is too long for any line. Only the first has no gap.
+        is_overlong_first_word = not gap and width_on_terminal(word) > width
+        if fits or is_overlong_first_word:
             lines[-1] += gap + word
         else:
             lines[-1] = lines[-1].rstrip(" ")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from smeg.answers.routes.exits import names_of_used_exits
+from smeg.answers.routes.exits import chosen_exit_names
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import MAX_NAMED, first_few, with_and
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -159,4 +159,4 @@ def _remedy_for_timeout(peer: Record, dialled: Sequence[DialledEndpoint]) -> tup
 
 def _blocking_exits(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
     """The exit nodes of this mesh whose kill switch also blocks the login page of a captive portal."""
-    return [] if policy is None or policy.or_direct or policy.paused_until else names_of_used_exits(view, own, policy)
+    return [] if policy is None or policy.or_direct or policy.paused_until else chosen_exit_names(view, own, policy)

@@ -1,8 +1,8 @@
 """Lists the exit nodes for `smeg-cli exit list` and `status`, and which of them this node uses.
 
-An exit node can itself use an exit node. It publishes its upstream choice as an `ExitChain`, so that loops are avoided.
-In the JSON, to `offer` is to advertise the default route, `withheld` routes are withdrawn for now, `or_direct` turns
-the kill switch off, and `local_names` allows DNS queries to the LAN.
+An exit node can itself use one, its upstream. To avoid loops, it publishes that choice as an `ExitChain` in its
+annexes, the signed documents beside its record. It withholds the default route while it cannot forward traffic. In the
+JSON, to `offer` is to advertise that route, `or_direct` turns the kill switch off, and `local_names` allows LAN DNS.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) ->
         "or_direct": policy.or_direct,
         "local_names": policy.local_names,
         "offers": policy.is_exit,
-        "exits": [row for view in views for row in _exit_rows(view, chains[view.id], own, _exits_in_use(view))],
-        "withheld": [row for view in views for row in _withdrawn_rows(view, chains[view.id], own)],
+        "exits": [row for view in views for row in _exit_rows(view, chains[view.id], own)],
+        "withheld": [row for view in views for row in _withheld_rows(view, chains[view.id], own)],
         "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
     }
 
@@ -44,15 +44,14 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
     """None if this node is not set to use an exit node."""
     if not policy.uses_exit and not policy.paused_until:
         return None
-    used = {view.display_name(each) for view in views for each in _exits_in_use(view)}
     return {
-        "chosen": sorted({name for view in views for name in names_of_used_exits(view, own, policy)}),
-        "used": sorted(used),
+        "chosen": sorted({name for view in views for name in chosen_exit_names(view, own, policy)}),
+        "used": sorted({view.display_name(key) for view in views for key in _exits_in_use(view)}),
         "paused_until": policy.paused_until or None,
     }
 
 
-def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[str]:
+def chosen_exit_names(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[str]:
     """The exit nodes of a mesh that this node is set to use, whether they are alive or not."""
     chains = _exit_chains(view)
     names = {node_id(key): view.display_name(key) for key in chains}
@@ -60,7 +59,7 @@ def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> li
 
 
 def _exit_chains(view: MeshView) -> Chains:
-    """The upstream choice of each exit node, including those that have withdrawn their default route."""
+    """The upstream choice of each exit node, including those that withhold their default route."""
     annexes = view.facts.annexes
     keys = {each.node for each in withheld_routes(view) if each.prefix == DEFAULT}
     keys |= {key for key in annexes.keys() & view.table.keys() if advertises_exit(view, key)}
@@ -72,44 +71,43 @@ def _exits_in_use(view: MeshView) -> set[NodeKey]:
     return {route.via for route in view.chosen_routes if is_part_of_default(route.prefix)}
 
 
-def _exit_rows(view: MeshView, chains: Chains, own: NodeKey, used: Collection[NodeKey]) -> Iterator[ExitRow]:
+def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
+    used = _exits_in_use(view)
     for key in chains:
         if key != own and advertises_exit(view, key):
-            has_ipv4 = ipv4.LABEL in view.facts.annexes[key]
-            yield {
-                **view.advertiser(key, own),
-                "used": key in used,
-                "ipv4": has_ipv4,
-                "uses": _upstreams_of(key, chains),
-            }
+            has_ipv4, upstreams = ipv4.LABEL in view.facts.annexes[key], _upstreams_of(key, chains)
+            yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": upstreams}
 
 
-def _withdrawn_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
+def _withheld_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
+    """Leaves out an exit node that is degraded, but still advertises the route as a last resort."""
     for each in withheld_routes(view):
         if each.prefix == DEFAULT and not each.is_last_resort:
             yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _upstreams_of(each.node, chains)}
 
 
 def _upstreams_of(key: NodeKey, chains: Chains) -> list[str]:
-    """The ids of the exit nodes that an exit node is set to use."""
+    """The ids of an exit node's upstreams: those that it names or, if it accepts any, all that cause no loop."""
     chain, user = chains[key], node_id(key)
-    if chain.named or not chain.is_open:  # An open chain accepts any exit node.
+    accepts_any = chain.is_open and not chain.named
+    if not accepts_any:
         return list(chain.named)
     return [node_id(other) for other, each in chains.items() if each.may_be_used_by(user, uses_any=True)]
 
 
 def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy) -> list[str]:
+    """The ids of the exit nodes that this node is set to use. If none is configured, any loop-free one will do.
+    If no member matches the configured name or id, the result is that text."""
     settings = policy.of(view.id, view.name)
-    if not (policy.uses_exit and settings.accept_defaults):
+    accepts_default_routes = policy.uses_exit and settings.accept_defaults
+    if not accepts_default_routes:
         return []
     if settings.exit:
-        named = [node_id(key) for key in chains if settings.accepts_exit(node_id(key), view.record_name(key))]
-        return named or [settings.exit]
-    return [
-        node_id(key)
-        for key, chain in chains.items()
-        if key != own and (not policy.is_exit or chain.may_be_used_by(node_id(own), uses_any=True))
-    ]
+        matching = [node_id(key) for key in chains if settings.accepts_exit(node_id(key), view.record_name(key))]
+        return matching or [settings.exit]
+    user = node_id(own)
+    loop_free = (key for key in chains if not policy.is_exit or chains[key].may_be_used_by(user, uses_any=True))
+    return [node_id(key) for key in loop_free if key != own]
 
 
 def advertises_exit(view: MeshView, key: NodeKey) -> bool:

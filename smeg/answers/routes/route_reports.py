@@ -41,11 +41,8 @@ class RouteReports(Struct, frozen=True):
         rows = [self._own_mesh_row(view) for view in views]
         for prefix in self.forecast.table.path_vector.prefixes():
             candidates = self.ranked(prefix)
-            rows += [
-                self._candidate_row(prefix, candidate, candidates)
-                for candidate in candidates
-                if only is None or candidate.mesh == only.id
-            ]
+            listed = (each for each in candidates if only is None or each.mesh == only.id)
+            rows += [self._candidate_row(prefix, each, candidates) for each in listed]
         return {"routes": rows, "offers": [row for view in views for row in self._advertisement_rows(view)]}
 
     def _own_mesh_row(self, view: MeshView) -> RouteRow:
@@ -82,25 +79,28 @@ class RouteReports(Struct, frozen=True):
     def state_and_rule(
         self, candidate: CandidateRoute, candidates: list[CandidateRoute], *, is_used: bool
     ) -> tuple[str, str]:
-        """The state of one of the routes to a prefix, and the reason for it in words."""
+        """The state of one of the routes to a prefix, and the reason in words. An installed route is `chosen`. Any
+        other is `longer` than the shortest, `standby` if as short as another, or else `waiting` to be installed."""
         shortest = min(len(other.route.hops) for other in candidates)
         length = len(candidate.route.hops)
-        equal = [other for other in candidates if len(other.route.hops) == shortest]
+        ties = sum(len(other.route.hops) == shortest for other in candidates)
         if length > shortest:
             return "longer", f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}"
-        if len(equal) == 1:
+        if ties == 1:
             among_several = f"the shortest of {len(candidates)} routes, across {_count_meshes(shortest)}"
             reason = among_several if len(candidates) > 1 else "the only route"
             return ("chosen" if is_used else "waiting"), reason
         method = "rendezvous hashing spreads the nodes" if candidate.is_originator else "hashing spreads the addresses"
-        return ("chosen" if is_used else "standby"), f"one of {len(equal)} equally short routes; {method} over them"
+        return ("chosen" if is_used else "standby"), f"one of {ties} equally short routes; {method} over them"
 
     def _advertisement_rows(self, view: MeshView) -> Iterable[OfferRow]:
         advertised = view.advertisements.advertisements if view.advertisements is not None else {}
         for prefix, advertisement in sorted(advertised.items()):
-            meshes = [self.mesh_name(hop) for hop in reversed(advertisement.routes[0].hops) if hop.mesh]
-            origin = f"behind {advertisement.routes[0].hops[0].name}" if not advertisement.overlay else ""
-            yield {"mesh": view.name, "prefix": str(prefix), "path": meshes, "behind": origin}
+            hops = advertisement.routes[0].hops
+            meshes = [self.mesh_name(hop) for hop in reversed(hops) if hop.mesh]
+            # A route begins either in a mesh, or at the subnet router or exit node that originates it.
+            behind = "" if hops[0].mesh else f"behind {hops[0].name}"
+            yield {"mesh": view.name, "prefix": str(prefix), "path": meshes, "behind": behind}
 
     def ranked(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All routes to a prefix, the shorter ones first, then by mesh and member."""

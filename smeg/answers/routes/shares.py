@@ -1,13 +1,14 @@
 """Lists the subnets that members share as subnet routers, for `smeg-cli shares`.
 
 In a row, `range` is the mapped subnet (1:1 NAT), `site` tells equal subnets at different locations apart, and
-`both_ways` lets the subnet open connections into the mesh. `withheld` lists the subnets that are withdrawn for now.
+`both_ways` lets the subnet open connections into the mesh. `withheld` lists the subnets that are not advertised for
+now. Members publish their subnets in annexes, the signed documents beside their records.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv6Network
 
 from smeg.answers.routes.withheld_offers import withheld_routes
 from smeg.answers.shared.mesh_view import MeshView
@@ -15,6 +16,7 @@ from smeg.commands.shares import MeshOfShare, ShareList, ShareRow, WithheldShare
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
+from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import read_network
@@ -26,20 +28,10 @@ from smeg.routing.advertisement_labels import originated_networks
 def share_list(
     views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: Collection[str] | None
 ) -> ShareList:
-    """List the shared subnets, and for each mesh whether this node may share `networks`. Raises `LocalError`."""
+    """List the shared subnets, and for each mesh whether this node may share `networks`: a subnet, optionally followed
+    by its mapped subnet. Raises `LocalError`."""
     wanted = [read_network(each) for each in networks or ()]
-    meshes: list[MeshOfShare] = [
-        {
-            **view.reference,
-            "prefix": str(overlay_prefix(view.id)),
-            "ipv4_network": str(view.facts.network),
-            "may_share": _may_share(view, own, wanted),
-            "exported": not wanted or policy.of(view.id, view.name).exports.permits(wanted[0]),
-            "ipv4_for_all": view.facts.settings.ipv4.for_all or policy.ipv4_for_all,
-            "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
-        }
-        for view in views
-    ]
+    meshes = [_mesh_row(view, own, policy, wanted) for view in views]
     rows = [row for view in views for row in _rows(view, own, policy)]
     withheld: list[WithheldShare] = [
         {"network": str(ipv4.unmapped(each.prefix)), **view.advertiser(each.node, own), "reason": each.reason}
@@ -50,11 +42,19 @@ def share_list(
     return {"shares": rows, "withheld": withheld, "meshes": meshes}
 
 
-def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | IPv6Network]) -> bool:
-    if own not in view.table or not networks:
-        return False
-    grant = view.table[own].certified.grant
-    return all(may_advertise(grant, ipv4.read(str(network))) for network in networks)
+def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Network]) -> MeshOfShare:
+    """This node's certificate must allow all `wanted` subnets. The export filter sees only the first, the real one."""
+    grant = view.table[own].certified.grant if own in view.table else None
+    is_granted = grant is not None and all(may_advertise(grant, ipv4.read(str(network))) for network in wanted)
+    return {
+        **view.reference,
+        "prefix": str(overlay_prefix(view.id)),
+        "ipv4_network": str(view.facts.network),
+        "may_share": bool(wanted) and is_granted,
+        "exported": not wanted or policy.of(view.id, view.name).exports.permits(wanted[0]),
+        "ipv4_for_all": view.facts.settings.ipv4.for_all or policy.ipv4_for_all,
+        "may_ask_for_ipv4": grant is not None and may_ask_for_ipv4(grant),
+    }
 
 
 def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:

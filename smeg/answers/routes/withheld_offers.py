@@ -1,6 +1,6 @@
 """Explains why an exit node or a subnet router withholds a route that it is configured to advertise.
 
-Such a member publishes its reason, for example a lost uplink, in an annex.
+Such a member publishes its reason, for example a lost uplink, in an annex, a signed document beside its record.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ class WithheldRoute(Struct, frozen=True):
 
 def withheld_routes(view: MeshView) -> list[WithheldRoute]:
     """The routes that members withhold, including this node. Pruned members are skipped: their reasons are stale."""
-    return [
-        WithheldRoute(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
-        for node, routes in withheld_offers(view.table, view.facts.annexes).items()
-        for prefix, reason in routes.items()
-        if node not in view.pruned
-    ]
+    found = []
+    for node, routes in withheld_offers(view.table, view.facts.annexes).items():
+        for prefix, reason in routes.items():
+            is_advertised_exit = prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node])
+            found.append(WithheldRoute(node, prefix, reason, is_last_resort=is_advertised_exit))
+    return [each for each in found if each.node not in view.pruned]
 
 
 def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[Problem]:
@@ -69,7 +69,7 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
 def with_withdrawal_reasons(
     problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy
 ) -> Problem:
-    """If the problem is that no exit node is available, append the reasons of those that have withdrawn."""
+    """If the problem is that no exit node is available, append the reasons of those that withhold the route."""
     if problem.code != EXIT_UNAVAILABLE.code:
         return problem
     reasons = {
@@ -83,13 +83,12 @@ def with_withdrawal_reasons(
 
 def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
     """Why the subnet with this (IPv4-mapped) address is not advertised. Empty if none is withheld."""
-    found = (
-        f"{view.display_name(each.node)} does not offer {unmapped(each.prefix)} at the moment: {each.reason}"
-        for view in views
-        for each in withheld_routes(view)
-        if each.prefix != DEFAULT and to in each.prefix
-    )
-    return next(found, "")
+    for view in views:
+        for each in withheld_routes(view):
+            if each.prefix != DEFAULT and to in each.prefix:
+                name = view.display_name(each.node)
+                return f"{name} does not offer {unmapped(each.prefix)} at the moment: {each.reason}"
+    return ""
 
 
 def _relevant_routes(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldRoute]:

@@ -18,6 +18,7 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
 from smeg.membership.name_conflicts import name_keepers
@@ -76,7 +77,8 @@ class Lookup(Struct, frozen=True):
         return f"{node_id(target)}.{match.view.name}.{self.zone}"
 
     def target(self, match: RecordMatch) -> NodeKey | IPv4Address:
-        """The record's target: a member, or the address of a host in a shared subnet. Raises `LocalError`."""
+        """The record's target: a member, or the address of a host in a shared subnet. Equal subnets are told apart by
+        their site, the name of their location. Raises `LocalError`."""
         view, target, name = match.view, match.record.target, self._full_name(match)
         if match.record.is_forwarded:
             message = f"only the DNS server of {name} knows the addresses in that domain"
@@ -85,17 +87,18 @@ class Lookup(Struct, frozen=True):
             message = f"{name} is a name of {view.name} in a domain that this host has not accepted"
             hint = f"run `sudo smeg-cli name accept {view.name} {match.record.base}`"
             raise LocalError("unknown-node", message, hint)
+        hint = "`smeg-cli name list` shows the names"
         if not isinstance(target, SubnetHost):
-            if target in view.table:
-                return target
-            message = f"{name} points to a node that is no longer a member"
-        else:
-            own_shares = view.facts.shares.get(view.own, ()) if view.own is not None else ()
-            is_shared_here = any(each.site == target.site and target.address in each.network for each in own_shares)
-            if address := target.address if is_shared_here else view.facts.sites.address_of(target):
-                return address
+            if target not in view.table:
+                raise LocalError("unknown-node", f"{name} points to a node that is no longer a member", hint)
+            return target
+        own_shares = view.facts.shares.get(view.own, ()) if view.own is not None else ()
+        is_shared_here = any(each.site == target.site and target.address in each.network for each in own_shares)
+        address = target.address if is_shared_here else view.facts.sites.address_of(target)
+        if address is None:
             message = f"{name} points to {target.address} at {target.site}, which no member shares now"
-        raise LocalError("unknown-node", message, "`smeg-cli name list` shows the names")
+            raise LocalError("unknown-node", message, hint)
+        return address
 
     def host(self, text: str) -> Host:
         """The member or device with this name, id or address. Raises `LocalError`."""
@@ -123,19 +126,20 @@ class Lookup(Struct, frozen=True):
         return not match.record.is_external or self.external_domains.mesh_of(match.record.base) == match.view.id
 
     def _is_overridden(self, match: RecordMatch, text: str) -> bool:
-        """Whether a member or a device takes precedence. A record never shadows the members of another mesh."""
+        """Whether a node id or the name of a host takes precedence over the record."""
         key = match.record.key
         if len(key) >= SHORT_ID_LENGTH and any(node_id(each).startswith(key) for each in match.view.table):
             return True
-        record_wins = match.record.is_exact and self._is_accepted(match)
-        searched = {mesh: view for mesh, view in self.views.items() if not (record_wins and view is match.view)}
+        competing_meshes = dict(self.views)
+        if match.record.is_exact and self._is_accepted(match):
+            del competing_meshes[match.view.id]  # It shadows the hosts of its own mesh, but never those of another.
         try:
-            host = find_host(searched, text, self.wall)
+            host = find_host(competing_meshes, text, self.wall)
         except LocalError as error:
-            return error.problem.code == "ambiguous-node"
+            return error.problem.code == "ambiguous-node"  # Several hosts have this name, rather than none.
         member = host.view.table.at(host.address)
-        # A short text that only happens to be a prefix of the member's id does not override the record.
-        return member is None or not node_id(member).startswith(text)
+        matches_short_id_prefix = member is not None and node_id(member).startswith(text)
+        return not matches_short_id_prefix
 
     def _full_name(self, match: RecordMatch) -> str:
         return full_name(match.record.key, f"{match.view.name}.{self.zone}")
@@ -162,7 +166,8 @@ def _split_zone(views: Views, text: str) -> tuple[Views, str]:
 
 
 def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
-    """Find a mesh by its name, its id or a unique prefix of either. Both dicts are by mesh id. Raises `LocalError`."""
+    """The entry of `values` for the mesh whose name or id is `text`, or uniquely begins with it. `names` and `values`
+    are by mesh id. Raises `LocalError`."""
     text = label_or_text(text)
     resolver = NameResolver((Candidate(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH)
     by_prefix = [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
@@ -183,21 +188,28 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
 
 def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
     """Find a node by its name, its id or a unique prefix of the id, and return it with each of its meshes. As in DNS, a
-    duplicate name means the live node that had it first. Raises `LocalError`."""
+    duplicate name means the live node that had it first (`name_keepers`). Raises `LocalError`."""
     members = {key: member for view in views.values() for key, member in view.table.items()}
-    dead = {key for view in views.values() for key in view.pruned}
     gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
-    former = (Candidate(key, node_id(key), rank=1) for key in gone)
+    former = (Candidate(key, node_id(key), rank=1) for key in gone)  # Members have rank 0, which is preferred.
     found = NameResolver((*member_candidates(members), *former)).meanings(text)
-    matches = {key: members[key] for key in found if key in members}
+    matches = [key for key in dict.fromkeys(found) if key in members]
     if not matches:
-        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
-        names = [name for member in members.values() for name in names_of(member)]
-        names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
-        unknown = unknown_node(text, names=names) if members else unknown_node(text, no_mesh)
-        raise next(filter(None, (view.former_members.explain(text, view.name) for view in views.values())), unknown)
-    alive = {key: member for key, member in matches.items() if key not in dead}
-    first_owners = name_keepers(members, alive or matches)
+        raise _unknown_node_error(views, members, text)
+    dead = {key for view in views.values() for key in view.pruned}
+    alive = [key for key in matches if key not in dead]
+    first_owners = name_keepers(members, namesakes=alive or matches)
     if len(first_owners) > 1:
-        raise ambiguous_name_error(text, [describe_member(matches[each], each in dead) for each in first_owners])
+        raise ambiguous_name_error(text, [describe_member(members[each], each in dead) for each in first_owners])
     return [(view, first_owners[0]) for view in views.values() if first_owners[0] in view.table]
+
+
+def _unknown_node_error(views: Views, members: Mapping[NodeKey, Member], text: str) -> LocalError:
+    for view in views.values():
+        if error := view.former_members.explain(text, view.name):
+            return error
+    if not members:
+        return unknown_node(text, "this node is not in a mesh: join one with `smeg-cli up CODE`")
+    names = [name for member in members.values() for name in names_of(member)]
+    names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
+    return unknown_node(text, names=names)

@@ -55,6 +55,7 @@ class MeshView(Struct):
     """The number of the leader's latest mesh-wide liveness round."""
     started: m.MeshStarted | None = None
     members: m.MembersChanged | None = None
+    """The message from which `table` is read. None until the members are known."""
     admin_count: int = 1
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
@@ -62,7 +63,7 @@ class MeshView(Struct):
     observed_failures: frozenset[bytes] = frozenset()
     """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
-    """The source of `facts`. It also has the admins' certificates (`authority`)."""
+    """The message from which `facts` is read. It also has the admins' certificates (`authority`)."""
     own_certificates: m.OwnCertificates | None = None
     digest: bytes = b""
     """The root digest of this node's replica."""
@@ -97,7 +98,8 @@ class MeshView(Struct):
     """A cache of the DNS labels, which `smeg/answers/names/dns_names.py` refreshes on demand."""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
-        """Store a snapshot of this mesh. `node` is this node. `wall` is Unix time, `now` is monotonic seconds."""
+        """Store a snapshot of this mesh. `node` is this node. `wall` is Unix time, and `now` is monotonic seconds.
+        Only the messages about members, liveness, paths and connectivity need these times."""
         self.history.update(message, wall, now)
         match message:
             case m.MeshAnnounced():
@@ -123,9 +125,8 @@ class MeshView(Struct):
                 self.members = message
                 self._on_members_loaded(node, wall)
                 self.own = node
-                own = message.members.get(node)
-                self.is_member = own is not None
-                self.address = str(own.address) if own is not None else self.address
+                self.is_member = node in self.table
+                self.address = str(self.table[node].address) if self.is_member else self.address
             case m.LivenessChanged():
                 self.liveness = message
             case m.DeadSinceChanged():
@@ -184,22 +185,23 @@ class MeshView(Struct):
 
     @property
     def is_loading(self) -> bool:
-        """Whether the members are not known yet, because the daemon has just started."""
-        return self.phase != "paused" and (self.members is None or (self.started is None and not self.table))
+        """Whether the members are still to be reported. Before the mesh has started, an empty table does not count."""
+        knows_members = self.members is not None and (self.started is not None or bool(self.table))
+        return self.phase != "paused" and not knows_members
 
     @property
     def awaits_snapshots(self) -> bool:
         """Whether the mesh has started, but its other actors have not reported the members and the interface yet."""
-        return self.phase == "started" and (self.members is None or (self.is_member and not self.interface_reported))
+        awaits_interface = self.is_member and not self.interface_reported
+        return self.phase == "started" and (self.members is None or awaits_interface)
 
     @property
     def table(self) -> Members:
-        """The member table. Empty while the members are not known."""
         return self.members.members if self.members is not None else Members()
 
     @property
     def facts(self) -> MeshFacts:
-        """The mesh state that follows from the signed documents: settings, devices, shared subnets and annexes."""
+        """The mesh state that follows from the signed documents: settings, devices and shared subnets."""
         return self.snapshot.facts if self.snapshot is not None else MeshFacts.without_documents(self.id)
 
     @property
@@ -233,7 +235,6 @@ class MeshView(Struct):
         return Relays(self.table, self.pruned, self.down)
 
     def state_of(self, key: NodeKey) -> MemberState:
-        """The state of a member: `alive`, `unknown`, `daemon-down` or `pruned`."""
         if key in self.pruned:
             return "pruned"
         if key in self.down:
@@ -246,7 +247,6 @@ class MeshView(Struct):
 
     @property
     def alive_count(self) -> int:
-        """The number of members in the state `alive`."""
         return len(self.table) - len(self.visible_pruned) - len(self.down) if self.has_contact else int(self.is_member)
 
     def member_states(self) -> Iterator[tuple[Member, MemberState]]:
@@ -300,7 +300,8 @@ class MeshView(Struct):
                 keys.add(NodeKey(admin.key))
             elif len(founders := [key for key, each in self.table.items() if is_founder(each.certified, admin)]) == 1:
                 keys.update(founders)  # The admin key of the mesh's creator is not its node key.
-        return sorted(map(self.display_name, keys - self.pruned - self.down or keys))
+        alive = keys - self.pruned - self.down
+        return sorted(map(self.display_name, alive or keys))
 
     def with_admin_hint(self, problem: Problem) -> Problem:
         """The problem, with the names of this mesh's admins inserted into its hint."""

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from math import inf
 from typing import TypeVar
 
@@ -52,17 +52,18 @@ class PathHistory:
         """When the path to each member last changed, in Unix time."""
         self._unchanged_since: dict[NodeKey, float] = {}
         """When each path last changed its kind, or its member returned, in monotonic seconds."""
-        self._interrupted_at = -inf
+        self._online_since = -inf
         """When this host last resumed from suspend, changed networks, or regained contact with the mesh."""
         self._absent: frozenset[NodeKey] = frozenset()
         self._absent_since: dict[NodeKey, float] = {}
         """When members became absent, for those within `ABSENT_SECONDS`."""
-        self._hears_nobody = False
+        self._is_isolated = False
         self.wireguard: dict[NodeKey, Attempts] = {}
         """The failed WireGuard handshakes, by member."""
         self.gossip: dict[bytes, Attempts] = {}
         """The failed gossip connections, by the member's CurveZMQ key."""
-        self._silent_tunnels: Mapping[NodeKey, m.Silence] = {}
+        self._tried: Mapping[NodeKey, Collection[Endpoint]] = {}
+        """The endpoints that were tried for each tunnel that gets no response now."""
         self.paths: Mapping[NodeKey, Path] = {}
         self.inputs: tuple[View, Mapping[bytes, Endpoint | None]] | None = None
         """The mesh state and the handshake endpoints from which `paths` was computed, for incremental updates."""
@@ -70,33 +71,37 @@ class PathHistory:
     def update(self, message: Message, wall: int, now: float = 0.0) -> None:
         match message:
             case m.SleptOrMoved():
-                self._interrupted_at = now
+                self._online_since = now
                 self.wireguard.clear()
                 self.gossip.clear()
             case m.IsolationChanged():
-                if self._hears_nobody and not message.is_isolated:
-                    self._interrupted_at = now
-                self._hears_nobody = message.is_isolated
+                if self._is_isolated and not message.is_isolated:
+                    self._online_since = now
+                self._is_isolated = message.is_isolated
             case m.LivenessChanged():
-                was_absent, self._absent = self._absent, message.pruned | message.down
-                recent = {key: at for key, at in self._absent_since.items() if now < at + ABSENT_SECONDS}
-                self._absent_since = recent | dict.fromkeys(self._absent - was_absent, now)
-                for key in was_absent - self._absent:
-                    _set_newest(self._unchanged_since, key, now)
+                self._record_absence(message.pruned | message.down, now)
             case m.PathStates():
-                before = self._silent_tunnels
-                self._silent_tunnels = {key: state.silence for key, state in message.states.items() if state.silence}
-                for key, silence in self._silent_tunnels.items():
-                    known = before[key].tried if key in before else ()
-                    for endpoint in silence.tried:
-                        if endpoint not in known:
-                            _record_attempt(self.wireguard, key, endpoint, Attempt(wall, "no answer"))
+                self._record_failed_handshakes(message, wall)
             case m.LinkFailed():
                 _record_attempt(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
 
+    def _record_absence(self, absent: frozenset[NodeKey], now: float) -> None:
+        recent = {key: at for key, at in self._absent_since.items() if now < at + ABSENT_SECONDS}
+        self._absent_since = recent | dict.fromkeys(absent - self._absent, now)
+        for returned in self._absent - absent:
+            _set_newest(self._unchanged_since, returned, now)
+        self._absent = absent
+
+    def _record_failed_handshakes(self, message: m.PathStates, wall: int) -> None:
+        before = self._tried
+        self._tried = {key: state.silence.tried for key, state in message.states.items() if state.silence}
+        for key, endpoints in self._tried.items():
+            for endpoint in endpoints:
+                if endpoint not in before.get(key, ()):
+                    _record_attempt(self.wireguard, key, endpoint, Attempt(wall, "no answer"))
+
     def seconds_online(self, now: float) -> float:
-        """The time since this host last resumed from suspend, changed networks, or regained contact with the mesh."""
-        return now - self._interrupted_at
+        return now - self._online_since
 
     def stays_absent(self, member: NodeKey, now: float) -> bool:
         """Whether a member has been absent for at least `ABSENT_SECONDS`."""
@@ -104,7 +109,7 @@ class PathHistory:
 
     def seconds_unchanged(self, member: NodeKey, now: float) -> float:
         """For how long the path to a member has been of its present kind, while both ends were awake and online."""
-        return now - max(self._interrupted_at, self._unchanged_since.get(member, -inf))
+        return now - max(self._online_since, self._unchanged_since.get(member, -inf))
 
     def record_paths(self, paths: Mapping[NodeKey, Path], wall: int, now: float = 0.0) -> list[NodeKey]:
         """Store the current paths, and return the members whose paths have changed. Members that have failed or

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from smeg import __version__
@@ -34,7 +35,8 @@ def general_notes(
     """The notes about keys, exit nodes, load, names and versions. `keys` are the keys that have no backup."""
     notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
-        notes.append(_NO_ML_KEM_NOTE)
+        message = "the Python package cryptography has no ML-KEM here, so tunnels have no post-quantum preshared keys"
+        notes.append(NO_ML_KEM.problem(message))
     if any(view.is_overloaded for view in views):
         notes.append(OVERLOADED.problem("smeg-node is lagging, so it detects changes late"))
     for view in views:
@@ -52,17 +54,17 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     gets no response is a problem instead (`path_problems`)."""
     unresponsive = view.silent_tunnels.keys()
     behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
-    if view.is_isolated or not (unresponsive | behind_relays) - view.pruned:
+    failing = (unresponsive | behind_relays) - view.pruned
+    if view.is_isolated or not failing:
         return []
-    paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
-    suspects = [
-        key
-        for key, path in paths.all().items()
-        if key in behind_relays or (path.next_hop in unresponsive and not is_peer(key))
-        if paths.condition(key) == "unreachable"
-    ]
-    confirmed = (key for key in suspects if is_confirmed(view, key, now, paths.failing_tunnel_end(key)))
-    unreached = [key for key in confirmed if not is_silent_by_gossip(view, key)]
+    paths, unreached = PathReport(view, node, now), []
+    for key, path in paths.all().items():
+        is_cut_off_client = path.next_hop in unresponsive and not view.table.rings.is_peer(key)
+        if (key in behind_relays or is_cut_off_client) and paths.condition(key) == "unreachable":
+            has_lasted = is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))
+            # A member that does not answer by gossip either may only be suspended.
+            if has_lasted and not is_silent_by_gossip(view, key):
+                unreached.append(key)
     if not unreached:
         return []
     alive = "they are alive" if len(unreached) > 1 else "it is alive"
@@ -73,39 +75,42 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
 def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """Notes about tunnels that run over TCP, because UDP is blocked or its path MTU is too small."""
     paths = PathReport(view, node)
-    reasons = {
-        key: paths.chosen(key).reason
-        for key, state in view.path_states.items()
-        if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, key))
-    }
-    found = []
-    low_mtu = [key for key in reasons if reasons[key] is Reason.UDP_MTU_LOW]
-    measured = [key for key in low_mtu if view.path_states[key].agreement.is_udp_mtu_low]
-    if names := _names(view, measured):
-        message = f"the path MTU for UDP between this host and {names} is too small; using TCP, which is slower"
-        found.append(PATH_MTU_TOO_SMALL.problem(message))
-    if inferred := _names(view, [key for key in low_mtu if key not in measured]):
+    by_reason: defaultdict[Reason | None, list[NodeKey]] = defaultdict(list)
+    for key, state in view.path_states.items():
+        # A measured MTU is reported at once. Anything else is confirmed only after it has lasted for a while.
+        if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, far_end=key)):
+            by_reason[paths.chosen(key).reason].append(key)
+    notes = list(_low_mtu_notes(view, by_reason[Reason.UDP_MTU_LOW]))
+    if blocked := by_reason[Reason.NO_ANSWER_BY_UDP]:
+        notes.append(_blocked_udp_note(view, blocked))
+    return notes
+
+
+def _low_mtu_notes(view: MeshView, members: list[NodeKey]) -> Iterator[Problem]:
+    if measured := [key for key in members if view.path_states[key].agreement.is_udp_mtu_low]:
+        message = f"the path MTU for UDP between this host and {_names(view, measured)} is too small"
+        yield PATH_MTU_TOO_SMALL.problem(f"{message}; using TCP, which is slower")
+    if inferred := [key for key in members if key not in measured]:
         message = (
-            f"large UDP packets from WireGuard's port get no answer from {inferred}, although a small packet from "
-            "another port did; using TCP, which is slower"
+            f"large UDP packets from WireGuard's port get no answer from {_names(view, inferred)}, although a small "
+            "packet from another port did; using TCP, which is slower"
         )
-        found.append(PATH_MTU_TOO_SMALL.problem(message, "other_port"))
-    if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
-        names = _names(view, blocked)
-        message = f"UDP packets got no answer between this host and {names}; using TCP, which is slower"
-        if initiated := [key for key in blocked if view.path_states[key].initiated_tcp]:
-            found.append(diagnosed_problem(UDP_BLOCKED, message, view, best_diagnosed(view, initiated)))
-        else:
-            found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))
-    return found
+        yield PATH_MTU_TOO_SMALL.problem(message, "other_port")
 
 
-def _unconfirmed_rules(view: MeshView) -> list[Problem]:
-    if not view.rules_trial_until:
-        return []
-    until = f"{utc_time(view.rules_trial_until):%Y-%m-%d %H:%M:%S} UTC"
-    message = f"the access rules of {view.name} are on trial: unless confirmed, they roll back at {until}"
-    return [RULES_UNCONFIRMED.problem(message)]
+def _blocked_udp_note(view: MeshView, members: list[NodeKey]) -> Problem:
+    """Only the end that has initiated TCP looks for the cause. The hint `served` refers the user to that end."""
+    message = f"UDP packets got no answer between this host and {_names(view, members)}; using TCP, which is slower"
+    if initiated := [key for key in members if view.path_states[key].initiated_tcp]:
+        return diagnosed_problem(UDP_BLOCKED, message, view, best_diagnosed(view, initiated))
+    return UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, members)))
+
+
+def _unconfirmed_rules(view: MeshView) -> Iterator[Problem]:
+    if view.rules_trial_until:
+        until = f"{utc_time(view.rules_trial_until):%Y-%m-%d %H:%M:%S} UTC"
+        message = f"the access rules of {view.name} are on trial: unless confirmed, they roll back at {until}"
+        yield RULES_UNCONFIRMED.problem(message)
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -> Iterator[Problem]:
@@ -124,7 +129,8 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
             message = f"only IPv6 goes through the exit node of {view.name}; IPv4 still leaves this host directly"
             yield EXIT_IPV6_ONLY.problem(message)
     if policy.is_exit:
-        yield _IPV6_EXIT_NOTE
+        message = "this exit node carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly"
+        yield EXIT_IPV6_ONLY.problem(message, "on_exit")
 
 
 def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
@@ -169,27 +175,23 @@ def _blocked_garbage_collection(view: MeshView) -> list[Problem]:
     return [GC_BLOCKED.problem(message)]
 
 
-def _older_versions(view: MeshView) -> list[Problem]:
-    """A note about live members that run an older version than this node."""
-    older = [
-        key for key, member in view.table.table.items() if is_older_than_own(member.record) and key not in view.pruned
-    ]
-    if not older:
-        return []
-    run = "run" if len(older) > 1 else "runs"
-    message = f"{_names(view, older)} in {view.name} {run} an older version of smegmesh than {__version__}"
-    return [OLDER_VERSION.problem(message)]
+def _older_versions(view: MeshView) -> Iterator[Problem]:
+    alive = (member for member in view.table.values() if member.key not in view.pruned)
+    if older := [member.key for member in alive if is_older_than_own(member.record)]:
+        run = "run" if len(older) > 1 else "runs"
+        message = f"{_names(view, older)} in {view.name} {run} an older version of smegmesh than {__version__}"
+        yield OLDER_VERSION.problem(message)
 
 
 def _relays_can_read(view: MeshView) -> list[Problem]:
-    """A note if relays decrypt some members' packets, because end-to-end encryption is not available."""
+    """A note if relays decrypt some members' packets. It names the members that lack end-to-end encryption: the exposed
+    ones themselves or, if other clients are exposed too, the peers that relay for them."""
     table = view.table
     exposed = view.relays.decrypted_members() if table.rings.clients else frozenset[NodeKey]()
     if not exposed:
         return []
-    older = [key for key in exposed if key in table.decrypting_relays]
-    if len(older) == len(exposed):
-        message = f"relays in {view.name} can read what is sent to and from {_names(view, older)}"
+    if exposed <= table.decrypting_relays:
+        message = f"relays in {view.name} can read what is sent to and from {_names(view, exposed)}"
         return [RELAYS_CAN_READ.problem(message)]
     decrypting = [key for key in table.rings.peers if key in table.decrypting_relays and key not in view.pruned]
     message = f"relays in {view.name} can read the packets of clients, because of {_names(view, decrypting)}"
@@ -200,17 +202,7 @@ def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
     return first_few(map(view.display_name, keys))
 
 
-def _fallback_port(view: MeshView) -> list[Problem]:
-    port = view.listen_port
-    if not view.occupied_port or port is None:
-        return []
-    message = f"another process uses UDP port {view.occupied_port}, so {view.name} uses port {port}"
-    return [FALLBACK_PORT_USED.problem(message, port=port)]
-
-
-_NO_ML_KEM_NOTE = NO_ML_KEM.problem(
-    "the Python package cryptography has no ML-KEM here, so tunnels have no post-quantum preshared keys"
-)
-_IPV6_EXIT_NOTE = EXIT_IPV6_ONLY.problem(
-    "this exit node carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly", "on_exit"
-)
+def _fallback_port(view: MeshView) -> Iterator[Problem]:
+    if view.occupied_port and view.listen_port is not None:
+        message = f"another process uses UDP port {view.occupied_port}, so {view.name} uses port {view.listen_port}"
+        yield FALLBACK_PORT_USED.problem(message, port=view.listen_port)

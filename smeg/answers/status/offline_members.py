@@ -21,17 +21,16 @@ from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.devices.device_list import published_devices
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.tunnels import MEMBERS_OFFLINE
 from smeg.routing.advertisement_labels import advertised
 
 RESUME_GRACE_SECONDS = 5.0
 """After a suspend or a network change, this node needs this long to learn which members have returned."""
-_ROUTING = "routing between meshes"
 
 
 def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fault: bool) -> list[Problem]:
-    """Notes about offline members. `is_own_fault`: a known fault of this host keeps all members from responding."""
+    """Notes about offline members, and about those that are quarantined: cut off because their token was overused.
+    `is_own_fault` means that a known fault of this host keeps all members from responding."""
     others = [member for key, member in view.table.items() if key != own]
     if own not in view.table or not others or view.history.seconds_online(now) < RESUME_GRACE_SECONDS:
         return []
@@ -57,25 +56,32 @@ def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]
     """Notes about the absent members that provide a service. Public peers count only if none of them is online."""
     online = [each for each in view.table.values() if view.state_of(each.key) == "alive"]
     online_names = {each.record.name for each in online}
-    lacks_public_peer = not any(map(_is_public_peer, online))
+    has_public_peer = any(map(_is_public_peer, online))
+    servers = set() if has_public_peer else {member.key for member in absent if _is_public_peer(member)}
     needed: dict[NodeKey, list[str]] = {}
     for member in absent:
         services = list(_provided_services(view, member))
-        if lacks_public_peer and _is_public_peer(member):
-            services.append(_ROUTING)
-        if services and member.key in view.pruned and member.record.name in online_names:
+        if member.key in servers:
+            services.append("routing between meshes")
+        is_replaced = member.key in view.pruned and member.record.name in online_names
+        if services and is_replaced:
             yield _replaced_note(view, member, services)
         elif services:
             needed[member.key] = services
     if pruned := {key: services for key, services in needed.items() if key in view.pruned}:
-        server = next((view.display_name(key) for key, services in pruned.items() if _ROUTING in services), "")
-        names = first_few(map(view.display_name, pruned))
-        message = f"no answer from {names} in {view.name}, {_needed_for(pruned)}"
-        yield MEMBERS_OFFLINE.problem(message, "internet" if server else DEFAULT_REMEDY, names=names, server=server)
+        yield _pruned_note(view, pruned, server=next((key for key in pruned if key in servers), None))
     if down := {key: services for key, services in needed.items() if key in view.down}:
         names = first_few(map(view.display_name, down))
         message = f"smeg-node does not answer on {names} in {view.name}, {_needed_for(down)}"
         yield MEMBERS_OFFLINE.problem(message, "daemon", names=names)
+
+
+def _pruned_note(view: MeshView, services: dict[NodeKey, list[str]], server: NodeKey | None) -> Problem:
+    names = first_few(map(view.display_name, services))
+    message = f"no answer from {names} in {view.name}, {_needed_for(services)}"
+    if server is None:
+        return MEMBERS_OFFLINE.problem(message, names=names)
+    return MEMBERS_OFFLINE.problem(message, "internet", names=names, server=view.display_name(server))
 
 
 def _needed_for(services: dict[NodeKey, list[str]]) -> str:
@@ -103,7 +109,7 @@ def _is_public_peer(member: Member) -> bool:
 
 
 def _provided_services(view: MeshView, member: Member) -> Iterator[str]:
-    """The services that a member provides to other machines, in words."""
+    """The services of a member, in words. It announces most in annexes, the signed documents beside its record."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:

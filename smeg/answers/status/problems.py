@@ -7,6 +7,7 @@ further problems from the state of a mesh.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import Literal
 
 from smeg import messages as m
 from smeg.answers.paths.isolation import isolation_problems
@@ -51,29 +52,30 @@ class ReportedProblems:
 
 
 def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
-    """Problems if this node's name or alias is another member's alias. If both have joined with the same
-    token, and may share the alias, that is only a note."""
-    member = view.table.get(own)
-    if member is None:
+    """The conflicts of this node's alias and name with the aliases of other members."""
+    if own not in view.table:
         return []
-    problems = []
-    for kind, label in (("alias", member.record.profile.alias), ("name", member.record.name)):
-        claimants = [key for key, each in view.table.items() if label and each.record.profile.alias == label]
-        holder = alias_holder(view.table, claimants, view.pruned) if claimants else own
-        sharing = {key for key in claimants if may_share_alias(member.certified, view.table[key].certified)}
-        if own in sharing and holder in sharing:
-            if sharing - view.pruned - {own}:
-                target = "this node" if holder == own else "another of them"
-                message = (
-                    f"in {view.name}, several members of one token have the alias {label}; it resolves to {target}"
-                )
-                problems.append(ALIAS_SHARED.problem(message))
-        elif holder != own:
-            message = (
-                f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.display_name(holder)}"
-            )
-            problems.append((ALIAS_TAKEN if kind == "alias" else NAME_TAKEN).problem(message, mesh=view.name))
-    return problems
+    record = view.table[own].record
+    return _conflicts(view, own, "alias", record.profile.alias) + _conflicts(view, own, "name", record.name)
+
+
+def _conflicts(view: MeshView, own: NodeKey, kind: Literal["alias", "name"], label: str) -> list[Problem]:
+    """A problem if `label` resolves to another member. Ephemeral members of one token may share it, and get a note."""
+    table = view.table
+    claimants = [key for key, each in table.items() if each.record.profile.alias == label]
+    if not label or not claimants:
+        return []
+    resolves_to = alias_holder(table, claimants, dead=view.pruned)
+    sharing = {key for key in claimants if may_share_alias(table[own].certified, table[key].certified)}
+    if own in sharing and resolves_to in sharing:
+        live_others = sharing - view.pruned - {own}
+        target = "this node" if resolves_to == own else "another of them"
+        message = f"in {view.name}, several members of one token have the alias {label}; it resolves to {target}"
+        return [ALIAS_SHARED.problem(message)] if live_others else []
+    if resolves_to == own:
+        return []
+    message = f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.display_name(resolves_to)}"
+    return [(ALIAS_TAKEN if kind == "alias" else NAME_TAKEN).problem(message, mesh=view.name)]
 
 
 def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy | None = None) -> list[Problem]:
@@ -82,15 +84,15 @@ def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy 
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
     """One problem for all unreachable live peers. Those whose daemons are down have removed their tunnels anyway."""
-    running = (key for key in view.silent_tunnels if key in view.table and key not in view.down)
-    silent = list(filter(view.table.rings.is_peer, running))
-    if not silent or view.is_isolated:
+    failing = [key for key in view.silent_tunnels if key in view.table and view.table.rings.is_peer(key)]
+    if not failing or view.is_isolated:
         return []
     paths = PathReport(view, own, now)
-    # `silent` is the duration of the outage. It is missing while a relay carries the traffic.
-    outage_seconds = {key: paths.fields(key).get("silent", 0.0) for key in silent}
-    lasting = (key for key in silent if outage_seconds[key] >= UNREACHABLE_AFTER)
-    peers = [key for key in lasting if is_confirmed(view, key, now, paths.failing_tunnel_end(key))]
+    # The field `silent` is the duration of the outage. It is missing while a relay carries the traffic.
+    outage_seconds = {key: paths.fields(key).get("silent", 0.0) for key in failing if key not in view.down}
+    overdue = (key for key, seconds in outage_seconds.items() if seconds >= UNREACHABLE_AFTER)
+    # Confirming also waits until the failing tunnel, to the peer or its relay, has had time to recover from a suspend.
+    peers = [key for key in overdue if is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))]
     if not peers:
         return []
     names, seconds = first_few(map(view.display_name, peers)), max(outage_seconds[key] for key in peers)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv6Address
 
 from smeg.answers.paths.path_reports import pruned_reason
 from smeg.answers.routes.route_reports import RouteReports
@@ -10,7 +10,6 @@ from smeg.answers.routes.withheld_offers import why_withheld
 from smeg.answers.shared.wording import MAX_NAMED
 from smeg.answers.why.subnet_routers import SubnetRouter, subnet_routers_for
 from smeg.host.layout import NOT_INTERNET
-from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.kernel_routing import Address
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.routing.advertisement_labels import advertised
@@ -22,8 +21,11 @@ def is_on_internet(address: Address) -> bool:
 
 
 def why_unrouted(routes: RouteReports, to: Address) -> str:
+    """The most specific reason, in words. Members advertise routes in annexes, the signed documents beside their
+    records, and withhold those that they cannot serve now. `routes.forecast` is a dry run of route selection."""
     views = routes.views.values()
-    if reason := why_withheld(views, mapped(IPv4Network(to)).network_address if isinstance(to, IPv4Address) else to):
+    as_ipv6 = IPv6Address(f"::ffff:{to}") if isinstance(to, IPv4Address) else to
+    if reason := why_withheld(views, as_ipv6):
         return reason
     if routers := subnet_routers_for(views, to):
         return f"{routers[0].name} {routers[0].describe_share(to)}, but {_why_unused(routes, routers[0], to)}"
@@ -34,7 +36,8 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
             return f"nobody in {view.name} has the address {to}"
         return f"no member shares a subnet that contains {to}; see `smeg-cli shares`"
     if containing := [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]:
-        return f"{containing[-1]} is advertised, but there is no usable route to it now"
+        longest = max(containing, key=lambda prefix: prefix.prefixlen)
+        return f"{longest} is advertised, but there is no usable route to it now"
     return f"no member of this node's meshes advertises a prefix that contains {to}"
 
 

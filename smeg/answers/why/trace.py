@@ -2,14 +2,16 @@
 
 Within a mesh, the hops follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a
 route (`smeg/answers/routes/route_reports.py`). No packet is sent: this is the intended path, which
-`smeg/edges/host_setup/trace_check.py` compares with the kernel's route lookup.
+`smeg/edges/host_setup/trace_check.py` compares with the kernel's route lookup. In a `MeshView`, `plan` is the WireGuard
+configuration, and `facts` is the replicated state. The `forecast` is a dry run of route selection.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from ipaddress import IPv4Address, IPv4Network, IPv6Address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
+from typing import NamedTuple
 
 from smeg.answers.paths.path_reports import PathReport, no_relay_reason, pruned_reason
 from smeg.answers.routes.route_reports import RouteReports
@@ -28,6 +30,14 @@ from smeg.model.host_setup.kernel_routing import Address, Network
 from smeg.model.routes.load_balancing import DEFAULT, part_of
 from smeg.routing.path_vector import CandidateRoute
 
+_OUTSIDE_MESH = ""  # The `mesh` of a step that leads out of all meshes.
+
+
+class _Ipv4Route(NamedTuple):
+    view: MeshView
+    network: IPv4Network
+    via: NodeKey
+
 
 class Tracer:
     def __init__(self, routes: RouteReports, now: float = 0.0) -> None:
@@ -41,9 +51,9 @@ class Tracer:
     def why(self, text: str) -> Trace:
         """Trace to a name or an address. For a member, the result also has the path's RTT and loss, and the endpoints
         that were tried. Raises `LocalError` for an unknown destination."""
-        if (address := _ipv4_address(text)) is not None:
-            return self._with_mapping_notes(self._trace_ipv4(address), address)
         to = self._resolve_destination(text)
+        if isinstance(to, IPv4Address):
+            return self._with_mapping_notes(self._trace_ipv4(to), to)
         trace = self._trace_ipv6(to)
         if ":" not in text:  # A name stands for both of its host's addresses.
             trace["addresses"] += map(str, self._ipv4_of_same_host(to))
@@ -87,22 +97,26 @@ class Tracer:
             for owner, address in self._ipv4_addresses(view).items():
                 if address == to:
                     return self._trace_ipv6(owner)
-        routes = [  # These tuples sort the longest prefix first.
-            (-network.prefixlen, view.id, network, route.via)
-            for view in self._views.values()
-            for route in (view.routes.all_ipv4() if view.routes is not None else ())
-            if isinstance(network := unmapped(route.prefix), IPv4Network) and to in network
-            if route.via in view.table and (network.prefixlen or is_on_internet(to))
-        ]
-        if steps := self._steps_to_own_share(to, [network for _, _, network, _ in routes]):
-            return {**_empty_trace(str(to), ""), "steps": steps}
+        routes = list(self._ipv4_routes(to))
+        if steps := self._steps_to_own_share(to, [route.network for route in routes]):
+            return {**_empty_trace(str(to)), "steps": steps}
         if not routes:
-            return {**_empty_trace(str(to), ""), "reached": False, "problem": why_unrouted(self._routes, to)}
-        _, mesh, network, via = min(routes)
-        return self._trace_ipv4_route(self._views[mesh], to, network, via)
+            return {**_empty_trace(str(to)), "reached": False, "problem": why_unrouted(self._routes, to)}
+        best = min(routes, key=lambda route: (-route.network.prefixlen, route.view.id, route.via))
+        return self._trace_ipv4_route(best, to)
 
-    def _trace_ipv4_route(self, view: MeshView, to: IPv4Address, network: IPv4Network, via: NodeKey) -> Trace:
-        """The steps to `via`, the next hop for `network`, and one more if it is a subnet router or an exit node."""
+    def _ipv4_routes(self, to: IPv4Address) -> Iterator[_Ipv4Route]:
+        """The installed routes that match an address. The default route matches only addresses on the internet."""
+        for view in self._views.values():
+            for route in view.routes.all_ipv4() if view.routes is not None else ():
+                network = unmapped(route.prefix)
+                matches = to in network and (network.prefixlen > 0 or is_on_internet(to))
+                if isinstance(network, IPv4Network) and matches and route.via in view.table:
+                    yield _Ipv4Route(view, network, route.via)
+
+    def _trace_ipv4_route(self, route: _Ipv4Route, to: IPv4Address) -> Trace:
+        """The steps to the next hop of a route, and one more if that is a subnet router or an exit node."""
+        view, network, via = route
         found = self._trace_ipv6(view.table[via].address)
         router = next((each for each in subnet_routers_for([view], to) if each.node == via), None)
         if router is not None and router.prefix_with(to) == network:
@@ -112,7 +126,8 @@ class Tracer:
         else:
             return found  # The address is the member's own.
         if found["reached"]:
-            found["steps"].append(_step("", view.display_name(via), str(to), f"{view.display_name(via)} {role}"))
+            name = view.display_name(via)
+            found["steps"].append(_step(_OUTSIDE_MESH, name, str(to), f"{name} {role}"))
         return found
 
     def _with_mapping_notes(self, trace: Trace, to: IPv4Address) -> Trace:
@@ -126,22 +141,21 @@ class Tracer:
         longest = max((each.prefixlen for each in routed), default=0)
         for each in subnet_routers_for(self._views.values(), to):
             if each.node == self._own and each.prefix_with(to).prefixlen >= longest:
-                return [_step("", "here", str(to), f"this node {each.describe_share(to)}")]
+                return [_step(_OUTSIDE_MESH, "here", str(to), f"this node {each.describe_share(to)}")]
         return []
 
     def _raise_if_first_hop_fails(self, steps: list[Step], to: IPv6Address) -> None:
         """Raise `_Unreachable` if the first tunnel on the path does not respond."""
         for view in self._views.values():
             owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
-            if owner is None:
-                continue
-            paths = PathReport(view, self._own)
-            if paths.path(owner).kind == "none":
-                raise _Unreachable(paths.reason(owner))
+            if owner is not None:
+                paths = PathReport(view, self._own)
+                if paths.path(owner).kind == "none":
+                    raise _Unreachable(paths.reason(owner))
 
-    def _resolve_destination(self, text: str) -> IPv6Address:
+    def _resolve_destination(self, text: str) -> Address:
         with suppress(ValueError):
-            return IPv6Address(text)
+            return ip_address(text)
         return find_host(self._views, text, self._wall).address
 
     def _name_at(self, to: IPv6Address) -> str:
@@ -168,13 +182,15 @@ class Tracer:
 
     def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to a device, through the peer that serves it."""
-        primary_peer, device = view.facts.at(self._wall).devices.get(to, (self._own, None))
-        if device is not None and device.details is not None and device.details.disabled:
-            raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(primary_peer)}")
+        if (entry := view.facts.at(self._wall).devices.get(to)) is not None:
+            primary_peer, device = entry
+            if device.details is not None and device.details.disabled:
+                raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(primary_peer)}")
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
+        ipv6_allowed_ips = ([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] for peer in peers)
         # A device of this node is a WireGuard peer whose only IPv6 AllowedIP is its own address.
-        if any([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] == [prefix] for peer in peers):
+        if [prefix] in ipv6_allowed_ips:
             return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:
@@ -222,9 +238,7 @@ class Tracer:
             return steps
         if not routes:
             raise _Unreachable(why_unrouted(self._routes, to))
-        longest = max(route.prefix.prefixlen for _, route in routes)
-        ties = [(view, route) for view, route in routes if route.prefix.prefixlen == longest]
-        view, route = max(ties, key=lambda tie: tie[0].id)
+        view, route = max(routes, key=lambda pair: (pair[1].prefix.prefixlen, pair[0].id))
         candidate, candidates = self._candidate_of(view, route, to)
         if candidate is None:
             reason = f"{route.prefix} is reached through {view.display_name(route.via)}"
@@ -242,11 +256,10 @@ class Tracer:
             next_bridge = self._routes.bridge_name(view, hop)
             steps.append(_step(mesh_name, at, next_bridge, f"{at} has signed and advertised this route"))
             at, mesh_name = next_bridge, self._routes.mesh_name(hop)
-        origin = candidate.route.hops[0]
-        if origin.mesh:
+        if candidate.leads_into_mesh:
             steps.append(_step(mesh_name, at, str(to), f"{at} is in the same mesh as this address"))
         else:
-            steps.append(_step("", at, str(to), f"the destination is behind {at}"))
+            steps.append(_step(_OUTSIDE_MESH, at, str(to), f"the destination is behind {at}"))
         return steps
 
     def _candidate_of(
@@ -256,19 +269,17 @@ class Tracer:
         for prefix in sorted(self._routes.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
             if prefix == DEFAULT or route.prefix.subnet_of(prefix):
                 candidates = self._routes.ranked(prefix)
-                same_next_hop = [each for each in candidates if (each.mesh, each.via) == (view.id, route.via)]
-                # A route that a bridge forwards covers only the load-balancing buckets in its `mask`.
-                for candidate in sorted(same_next_hop, key=lambda candidate: len(candidate.route.hops)):
-                    if candidate.is_originator or not candidate.route.hops[0].mesh or candidate.mask >> part_of(to) & 1:
+                # The candidates are ranked, so this finds the shortest.
+                for candidate in candidates:
+                    if candidate.mesh == view.id and candidate.via == route.via and _covers(candidate, to):
                         return candidate, candidates
         return None, []
 
 
-def _ipv4_address(text: str) -> IPv4Address | None:
-    try:
-        return IPv4Address(text)
-    except ValueError:
-        return None
+def _covers(candidate: CandidateRoute, to: IPv6Address) -> bool:
+    """A route into another mesh covers only some parts (hash buckets) of its prefix, which have a bit in `mask`."""
+    is_load_balanced = candidate.leads_into_mesh and not candidate.is_originator
+    return not is_load_balanced or bool(candidate.mask & (1 << part_of(to)))
 
 
 class _Unreachable(Exception):
@@ -279,15 +290,7 @@ def _step(mesh: str, at: str, to: str, reason: str) -> Step:
     return {"mesh": mesh, "from": at, "to": to, "rule": reason}
 
 
-def _empty_trace(destination: str, name: str) -> Trace:
+def _empty_trace(to: str, name: str = "") -> Trace:
     return Trace(
-        destination=destination,
-        name=name,
-        reached=True,
-        steps=[],
-        problem="",
-        tried=[],
-        endpoints=[],
-        addresses=[destination],
-        notes=[],
+        destination=to, name=name, reached=True, steps=[], problem="", tried=[], endpoints=[], addresses=[to], notes=[]
     )
