@@ -86,6 +86,22 @@ def uses_by_count_key(
     return {key: count for key, count in uses_before.items() if count}
 
 
+def build_tally(
+    before: int, credentials: Iterable[CertifiedNode], earlier: Collection[Tally], deadlines: Mapping[bytes, int]
+) -> Tally:
+    """Count the uses before a time. `deadlines` has those of the invitations that are still stored, by `count_key`."""
+    earlier_days: dict[bytes, int] = {}
+    for tally in earlier:
+        earlier_days |= {key: min(each.last_day, earlier_days.get(key, LAST_DAY)) for key, each in tally.counts.items()}
+    last_days = earlier_days | {key: last_day(deadline) for key, deadline in deadlines.items()}
+    uses = uses_by_count_key(credentials, earlier, before)
+    counts = {key: Count(number, last_days.get(key, LAST_DAY)) for key, number in uses.items()}
+    # If not all counts fit, prefer those of valid invitations whose credentials may have been dropped already.
+    irreplaceable = {key for key in counts if key in earlier_days and counts[key].last_day >= before // DAY}
+    ranked = sorted(counts, key=lambda key: (key in irreplaceable, counts[key].last_day, key))
+    return Tally(before, {key: counts[key] for key in ranked[-MAX_COUNTS:]})
+
+
 def uses_by_invite(credentials: Iterable[CertifiedNode], tallies: Collection[Tally]) -> Counter[bytes]:
     """Count the uses of each invitation, by the first `INVITE_PREFIX_BYTES` of its hash."""
     uses: Counter[bytes] = Counter()

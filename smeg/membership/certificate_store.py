@@ -1,4 +1,4 @@
-"""Stores, looks up and drops the verified certificates of one mesh. `chain.py` verifies them.
+"""Holds, looks up and drops the verified certificates of one mesh. The subclass `Chain` verifies and adds them.
 
 An *issuer* is an admin certificate or an invitation. A *credential* is the document that admits a node: the
 countersignature of a peer, or a node certificate that an admin has signed itself. The *ancestors* of a credential are
@@ -53,7 +53,12 @@ class CertificateStore:
         return certificate in self.issuers or certificate in self.credentials or certificate in self._countersignatures
 
     def issuer(self, certificate: bytes) -> AdminCertificate | InviteCertificate | None:
+        """The admin certificate or invitation whose own hash is `certificate`."""
         return self.issuers.get(certificate)
+
+    def invitation(self, digest: bytes | None) -> InviteCertificate | None:
+        issuer = None if digest is None else self.issuers.get(digest)
+        return issuer if isinstance(issuer, InviteCertificate) else None
 
     def certified(self, credential: bytes) -> CertifiedNode | None:
         return self.credentials.get(credential)
@@ -107,7 +112,7 @@ class CertificateStore:
         return [*self.ancestry([certified.invite or certified.admin]), *certified.raw_certificates]
 
     def with_issuers(self, statement: Record | Remove) -> list[bytes]:
-        """A node record, leave or admin document, preceded by the certificate of the admin that signed it, if any."""
+        """Any signed document about a node or the mesh, preceded by its signer's certificate if that is an admin."""
         issuers = self.ancestry([statement.by]) if isinstance(statement, AdminDocument) else []
         return [*issuers, statement.raw]
 
@@ -122,8 +127,7 @@ class CertificateStore:
         node_certificates: set[bytes] = set()
         stack = list(hashes)[::-1]
         while stack:
-            pending_parents = [parent for parent in self._parents(stack[-1]) if parent not in done]
-            if pending_parents:
+            if pending_parents := [parent for parent in self._parents(stack[-1]) if parent not in done]:
                 stack += pending_parents
                 continue
             digest = stack.pop()
@@ -147,6 +151,8 @@ class CertificateStore:
             return parents(self.issuers[digest])
         issuer = certified.invite or certified.admin
         return (issuer,) if certified.parent is None else (issuer, certified.parent.credential)
+
+    # The subclass calls these after it has verified a certificate.
 
     def _store_issuer(self, certificate: AdminCertificate | InviteCertificate) -> None:
         self.issuers = self.issuers.set(certificate.document.hash, certificate)
@@ -172,7 +178,7 @@ class CertificateStore:
             countersigners = (other.parent for other in self.credentials.values() if other.parent is not None)
             if in_use(certified) or any(parent.credential == certified.credential for parent in countersigners):
                 break
-            dropped += self._drop_node(certified)
+            dropped += self._remove_and_reindex([certified])
         return dropped
 
     def _drop_with_descendants(self, credential: bytes) -> list[CertifiedNode]:
@@ -182,25 +188,18 @@ class CertificateStore:
             for certified in self.credentials.values()
             if any(ancestor.credential == credential for ancestor in certified.with_ancestors())
         ]
-        for certified in dropped:
-            for digest in self._drop_node(certified):
-                self._unsaved.pop(digest, None)
+        self.drop_credentials(dropped)
         return dropped
 
-    def _drop_node(self, certified: CertifiedNode) -> list[bytes]:
-        """Drop one credential. Returns the hashes of the documents that are no longer needed."""
-        self.credentials = self.credentials.delete(certified.credential)
-        if certified.parent is None:
-            return [certified.credential]
-        remaining = [digest for digest, other in self.credentials.items() if other.certificate == certified.certificate]
-        if remaining:
-            self._countersignatures = self._countersignatures.set(certified.certificate, min(remaining))
-            return [certified.credential]
-        self._countersignatures = self._countersignatures.delete(certified.certificate)
-        return [certified.credential, certified.certificate]
-
     def drop_credentials(self, dropped: Collection[CertifiedNode]) -> list[bytes]:
-        """Drop credentials that have no descendants, and return the dropped hashes. Scans all credentials."""
+        """Drop credentials that no remaining one has as an ancestor, and return the dropped hashes."""
+        hashes = self._remove_and_reindex(dropped)
+        for digest in hashes:
+            self._unsaved.pop(digest, None)
+        return hashes
+
+    def _remove_and_reindex(self, dropped: Collection[CertifiedNode]) -> list[bytes]:
+        """Returns the hashes of the documents that are no longer needed. Scans all credentials."""
         for certified in dropped:
             self.credentials = self.credentials.delete(certified.credential)
         certificates = {certified.certificate for certified in dropped if certified.parent is not None}
@@ -209,11 +208,8 @@ class CertificateStore:
         for credential, other in self.credentials.items():
             if other.certificate in certificates:
                 self._index_countersignature(other.certificate, credential)
-        hashes = [certified.credential for certified in dropped]
-        hashes += sorted(certificate for certificate in certificates if certificate not in self._countersignatures)
-        for digest in hashes:
-            self._unsaved.pop(digest, None)
-        return hashes
+        unused = sorted(certificate for certificate in certificates if certificate not in self._countersignatures)
+        return [*(certified.credential for certified in dropped), *unused]
 
     def drop_expired_invites(self, wall: int, revoked: Collection[bytes]) -> list[bytes]:
         """Drop expired invitations that no node has used, and return their hashes."""

@@ -2,7 +2,7 @@
 
 A certificate is stored only together with all its ancestors. A *credential* is the document that admits a node: a
 countersignature, or a node certificate signed directly by an admin. Expiry, evictions and an invitation's use limit are
-checked in `roster.py`, and the lookups are in `certificate_store.py`.
+checked in `roster.py`. A credential's *sponsor* is the nearest non-ephemeral peer among its countersigners.
 
 In all methods, `attached` has the certificates that came with a message, by hash.
 """
@@ -21,11 +21,10 @@ from smeg.documents.certificates import (
     Countersignature,
     InviteCertificate,
     NodeCertificate,
-    Renewal,
     Role,
 )
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import CertifiedNode
+from smeg.documents.records import NO_SPONSOR, CertifiedNode
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.certificate_store import CertificateStore, parents
@@ -51,7 +50,7 @@ class InviteFlooded(RemoteError):
 
 
 class Chain(CertificateStore):
-    """A certificate store that verifies each certificate before it stores it."""
+    """A certificate store that stores a certificate only if it is valid and within the limit of its invitation."""
 
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         super().__init__(mesh, verifier)
@@ -201,15 +200,13 @@ class Chain(CertificateStore):
     def _store_within_limit(self, certified: CertifiedNode, invite: InviteCertificate) -> None:
         count = self._credentials_per_invite.get(invite.document.hash, 0)
         if count >= _max_credentials(invite) and not self.is_confirmed(certified.node):
-            count = self._displace_one(certified, invite)
+            count = self._make_room_and_recount(certified, invite)
         self._store_node(certified)
         self._credentials_per_invite = self._credentials_per_invite.set(invite.document.hash, count + 1)
 
-    def _displace_one(self, new: CertifiedNode, invite: InviteCertificate) -> int:
-        """If an invitation has too many credentials, drop the last one by `_drop_order`. Returns how many are left.
-
-        Raises `InviteFlooded` if the new credential would be the last one.
-        """
+    def _make_room_and_recount(self, new: CertifiedNode, invite: InviteCertificate) -> int:
+        """If an invitation is at its limit, drop its last credential by `_drop_order`, with all descendants. Returns
+        how many credentials it has then. Raises `InviteFlooded` if the new credential would be the last one."""
         stored = [each for each in self.credentials.values() if each.invite == new.invite]
         unconfirmed = [each for each in stored if not self.is_confirmed(each.node)]
         if len(unconfirmed) < _max_credentials(invite):
@@ -224,8 +221,8 @@ class Chain(CertificateStore):
     def drop_excess(self) -> None:
         """Drop the credentials for which there is no room, because their nodes are no longer confirmed."""
         for digest, count in self._credentials_per_invite.items():
-            invite = self.issuers.get(digest)
-            if not isinstance(invite, InviteCertificate) or count <= _max_credentials(invite):
+            invite = self.invitation(digest)
+            if invite is None or count <= _max_credentials(invite):
                 continue
             stored = (each for each in self.credentials.values() if each.invite == digest)
             unconfirmed = sorted((each for each in stored if not self.is_confirmed(each.node)), key=_drop_order)
@@ -248,23 +245,26 @@ def _drop_order(certified: CertifiedNode) -> list[tuple[int, bytes]]:
 
 
 def _certified_by_admin(certificate: NodeCertificate) -> CertifiedNode:
-    renewal = certificate.renewal or Renewal(at=0)
+    """A certificate that an admin has renewed still tells how the node first joined."""
+    renewal = certificate.renewal
+    original_countersigner = NodeKey(renewal.host) if renewal and renewal.host else None
+    former_wireguard_key = renewal.former if renewal else None
     return CertifiedNode(
-        certificate.key,
-        certificate.wireguard,
-        certificate.curve,
-        certificate.serial,
-        certificate.grant,
+        node=certificate.key,
+        wireguard=certificate.wireguard,
+        curve=certificate.curve,
+        serial=certificate.serial,
+        grant=certificate.grant,
         credential=certificate.document.hash,
         certificate=certificate.document.hash,
         admin=certificate.issuer,
         invite=None,
         raw_certificates=(certificate.document.raw,),
-        original_invite=renewal.invite or None,
-        original_countersigner=NodeKey(renewal.host) or None,
-        former=renewal.former,
+        original_invite=renewal.invite if renewal and renewal.invite else None,
+        original_countersigner=original_countersigner,
+        former=former_wireguard_key,
         admitted_at=certificate.serial,
-        sponsor=NodeKey(renewal.host),
+        sponsor=original_countersigner or NO_SPONSOR,
     )
 
 
@@ -272,11 +272,11 @@ def _certified_by_peer(
     certificate: NodeCertificate, countersignature: Countersignature, invite: InviteCertificate, peer: CertifiedNode
 ) -> CertifiedNode:
     return CertifiedNode(
-        certificate.key,
-        certificate.wireguard,
-        certificate.curve,
-        certificate.serial,
-        replace(certificate.grant, ephemeral=invite.grant.ephemeral),
+        node=certificate.key,
+        wireguard=certificate.wireguard,
+        curve=certificate.curve,
+        serial=certificate.serial,
+        grant=replace(certificate.grant, ephemeral=invite.grant.ephemeral),
         credential=countersignature.document.hash,
         certificate=certificate.document.hash,
         admin=invite.issuer,

@@ -45,7 +45,7 @@ class _Sample(Struct, frozen=True):
     """Seconds by which this host's clock was ahead of the other member's."""
 
 
-class ClockError(Struct, frozen=True):
+class ClockOffset(Struct, frozen=True):
     """Seconds by which this host's clock is ahead of the median of all known clocks, its own included. An even number
     of clocks has two medians."""
 
@@ -67,7 +67,7 @@ class Clocks:
         """The wall time at monotonic time 0. It changes when the wall clock is set."""
         self.problem: Problem | None = None
         """Set while this host's clock is wrong."""
-        self._has_several_samples = False
+        self._had_several_samples = False
         self._woke_at = -inf
 
     def host_woke(self, now: float) -> None:
@@ -93,31 +93,31 @@ class Clocks:
         self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME_SECONDS}
         self._update_problem()
 
-    def error(self, wall: int, now: float, other_members: int) -> ClockError:
+    def offset(self, wall: int, now: float, other_members: int) -> ClockOffset:
         """Estimate the offset from the current samples. Zero and unchecked if there are none."""
         if not self._samples or self._was_clock_set(wall, now):
-            return ClockError()
+            return ClockOffset()
         offsets = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
         low, high = median_low(offsets), median_high(offsets)
         is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(other_members, MAX_SAMPLES)
-        return ClockError(_median_nearest_zero(offsets), high, is_checked)
+        return ClockOffset(_median_nearest_zero(offsets), high, is_checked)
 
     def _was_clock_set(self, wall: int, now: float) -> bool:
         """Whether this host's clock has jumped, which voids all samples."""
         return abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW
 
     def _update_problem(self) -> None:
-        differences = [sample.ahead for sample in self._samples.values()]
-        ahead = _median_nearest_zero(differences)
-        had_several_samples, self._has_several_samples = self._has_several_samples, len(differences) > 1
+        ahead = _median_nearest_zero([sample.ahead for sample in self._samples.values()])
+        has_several_samples = len(self._samples) > 1
         if abs(ahead) <= TOLERATED_SKEW:
             self.problem = None
-        elif self.problem is None or self._has_several_samples != had_several_samples:
-            self.problem = self._skew_problem(ahead)
+        elif self.problem is None or has_several_samples != self._had_several_samples:
+            self.problem = _skew_problem(ahead, has_several_samples)
+        self._had_several_samples = has_several_samples
 
-    def _skew_problem(self, ahead: int) -> Problem:
-        if not self._has_several_samples:
-            message = f"this host's clock is {skew_text(ahead)}, compared with that of another member"
-            return CLOCK_DIFFERS.problem(message, "undecided")
-        message = f"this host's clock is {skew_text(ahead)}, compared with those of most other members"
-        return CLOCK_DIFFERS.problem(message, correction=f"{-ahead:+d}")
+
+def _skew_problem(ahead: int, has_several_samples: bool) -> Problem:
+    difference = f"this host's clock is {skew_text(ahead)}, compared with"
+    if has_several_samples:
+        return CLOCK_DIFFERS.problem(f"{difference} those of most other members", correction=f"{-ahead:+d}")
+    return CLOCK_DIFFERS.problem(f"{difference} that of another member", "undecided")

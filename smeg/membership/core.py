@@ -1,17 +1,20 @@
 """The sans-I/O state machine of the Membership actor: accepts signed documents, gossips them and publishes the members.
 
+The documents are certificates, admins' decisions, each node's *record* (its name and endpoints), and its *annexes*:
+further data that it signs, such as its *host number*, the host part of its IPv4 address.
+
 1. A document arrives by gossip (`Received`), or this node has signed and saved it (`Publish`).
 2. `document_store.py` verifies and merges it, and `roster.py` recomputes the members.
 3. A new document goes to disk (`DocumentsLearned`), and to the gossip neighbours (`rumours.py`). An eviction also goes
    directly to the evicted node.
 4. When the inbox is empty, `snapshots.py` sends the changed state to the other actors (`MembersChanged`,
-   `FactsChanged`). During a burst of updates, snapshots are batched (`join_bursts.py`).
+   `FactsChanged`), with dead ephemeral members *hidden*. A burst of updates is batched (`join_bursts.py`).
 
 Gossip can be lost, so replicas are also reconciled by anti-entropy, called a *repair* (`repair.py`): periodically
 (`repair_rounds.py`), and when heartbeats carry a different digest (`DigestDiffers`). A non-member may ask to join
 (`admission.py`) or present its certificates (`introductions.py`). A node with an empty replica gets a full state
 transfer (`state_transfer.py`). A node whose database has lost documents fails closed (`recovery.py`). `gc_driver.py`
-garbage-collects the documents of ephemeral members and expired tokens.
+drops ephemeral members that were gone before a replicated time, the *horizon*, and *retired* (expired, unused) tokens.
 
 Failure detection is not done here. No unverified document is ever sent. Hash rings define the gossip topology.
 """
@@ -23,25 +26,19 @@ from functools import partial
 from random import Random
 
 from smeg import messages as m
+from smeg.commands.admins import HISTORY
 from smeg.commands.meshes import ACCEPT_LOSS
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.presence_reports import DAY
+from smeg.documents.records import Member
 from smeg.documents.removes import NodeEviction, Revocation
 from smeg.errors import Problem, RemoteError
-from smeg.membership import history
+from smeg.membership import history, introductions
 from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.clocks import Clocks, time_payload
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.gc_driver import GcDriver
-from smeg.membership.introductions import (
-    MAX_INTRODUCTION_ITEMS,
-    current_records,
-    introduced_member,
-    notice_of_eviction,
-    proof_of_collection,
-    proof_of_removal,
-)
 from smeg.membership.join_bursts import BurstDetector
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
 from smeg.membership.recovery import Recovery
@@ -108,8 +105,8 @@ class Membership(Scheduled):
         """Members that are thought dead, or whose daemons are down."""
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
-        self._reused_counters = ReusedCounterAlarm()
-        self._gc_driver = GcDriver(own, store, self._clocks, wall, random)
+        self._duplicate_identity_alarm = ReusedCounterAlarm()
+        self._gc = GcDriver(own, store, self._clocks, wall, random)
         self._snapshots = SnapshotPublisher(own, store, self._transfer, self._recovery, self._clocks, wall)
 
     def begin(self, now: float) -> list[Message]:
@@ -119,7 +116,7 @@ class Membership(Scheduled):
             batch = self._from_disk[:LOAD_BATCH]
             del self._from_disk[:LOAD_BATCH]
             waiting = self.store.accept_documents([*waiting, *batch], self._wall()).waiting
-        # Expiry depends on the presence reports in all node records, so it is evaluated after loading.
+        # Expiry depends on whom all members have seen, according to their records, so it is evaluated after loading.
         self.store.roster.expire(self._wall())
         if self._has_others and all(node == self._own for node in self.store.replica.records):
             self._transfer.expect()
@@ -154,7 +151,7 @@ class Membership(Scheduled):
                 return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.store)))]
             case m.Request(request_id, ACCEPT_LOSS.name):
                 return [self._recovery.accept_loss(request_id, self._wall())]
-            case m.Request(request_id, _, arguments):
+            case m.Request(request_id, HISTORY.name, arguments):
                 return [m.Reply(request_id, history.history_response(self.store, arguments.get("documents") is True))]
         return []
 
@@ -162,18 +159,17 @@ class Membership(Scheduled):
         self._transfer.check_timeouts(schedule)
         out = self._send_rumours(schedule)
         is_round_due = schedule.is_due(self._rounds.due_at)  # This timer also serves to poll the wall clock.
-        if (dropped := self._gc_driver.follow_horizon(schedule.now, is_round_due)) is not None:
-            out += self._apply_side_effects(dropped, None, schedule.now)
-        if (dropped := self._gc_driver.follow_retired_tokens()) is not None:
-            out += self._apply_side_effects(dropped, None, schedule.now)
+        for dropped in (self._gc.follow_horizon(schedule.now, is_round_due), self._gc.follow_retired_tokens()):
+            if dropped is not None:
+                out += self._apply_side_effects(dropped, None, schedule.now)
         if is_round_due:
             out += self._run_periodic_round(schedule.now)
-        self._reused_counters.expire(self.store.replica.records, schedule)
+        self._duplicate_identity_alarm.expire(self.store.replica.records, schedule)
         if certificates := self.store.chain.pop_new():
             # These come from join requests. All other documents are saved by `_apply_side_effects`.
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
-        self._snapshots.is_collected = self._gc_driver.is_collected
+        self._snapshots.is_collected = self._gc.is_collected
         # While a batch for the clients is queued, announce the old digest, or all clients would begin repairs. The
         # exception is a batch with this node's documents: a command may be waiting until all members have them.
         self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
@@ -182,7 +178,8 @@ class Membership(Scheduled):
         return out
 
     def problems(self) -> list[Problem]:
-        return list(filter(None, (self._reused_counters.problem, self._clocks.problem, self._recovery.problem)))
+        problems = self._duplicate_identity_alarm.problem, self._clocks.problem, self._recovery.problem
+        return [problem for problem in problems if problem is not None]
 
     def _run_periodic_round(self, now: float) -> list[Message]:
         """Expire certificates, report a new date, advance garbage collection, and open the periodic repairs."""
@@ -192,9 +189,9 @@ class Membership(Scheduled):
             self._day = today
             out.append(m.DateChanged(self._mesh))
         if not self._transfer.initial_sync.is_awaited:
-            out += self._gc_driver.poll(self._offline, now)
-        snapshots = self._snapshots
-        return out + self._rounds.begin_round(snapshots.members, self._offline, self._wall(), now, snapshots.hidden)
+            out += self._gc.poll(self._offline, now)
+        members, hidden = self._snapshots.members, self._snapshots.hidden
+        return out + self._rounds.begin_round(members, self._offline, self._wall(), now, hidden)
 
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
         self._bursts.expedite()
@@ -216,7 +213,8 @@ class Membership(Scheduled):
             if kind in (PayloadKind.JOIN_REQUEST, PayloadKind.CREDENTIAL_REQUEST):
                 return self._answer_joiner(kind, message.curve, items, now)
             if kind is PayloadKind.INTRODUCTION and items:
-                return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
+                digest, *documents = items[: introductions.MAX_INTRODUCTION_ITEMS]
+                return self._answer_introduction(message, digest, documents, now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
         if kind is PayloadKind.TAKEN_HOST_NUMBERS:
             self._transfer.add_numbers(read_taken_numbers(items), now)
@@ -224,7 +222,7 @@ class Membership(Scheduled):
         if kind is PayloadKind.STATE_PART:
             return self._receive_state(message, read_part(items), items[1:], now)
         if kind is PayloadKind.FULL_STATE:
-            return self._receive_state(message, None, items, now)
+            return self._receive_state(message, part=None, items=items, now=now)
         self._transfer.add_other_message(message.curve)
         if kind is PayloadKind.DOCUMENTS:
             return self._receive_documents(items, message.sender, now)
@@ -278,13 +276,13 @@ class Membership(Scheduled):
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
         out: list[Message] = []
         for alarm in changes.alarms:
-            self._reused_counters.add(alarm, now)
+            self._duplicate_identity_alarm.add(alarm, now)
         if changes.incomplete and sender is not None:
             out += self._send(sender, [self.store.repair.request_nodes(sorted(changes.incomplete))])
         accepted = [statement for of_node in changes.changed.values() for statement in of_node]
         for statement in accepted:
             if isinstance(statement, NodeEviction) and statement.node != self._own:
-                out += notice_of_eviction(self.store, statement)
+                out += introductions.notice_of_eviction(self.store, statement)
         documents = (*changes.certificates, *(each.raw for each in (*accepted, *changes.annexes)))
         if documents or changes.obsolete:
             out.append(m.DocumentsLearned(self._mesh, documents, tuple(changes.obsolete)))
@@ -346,7 +344,7 @@ class Membership(Scheduled):
         return self._send(member, limits.answer(member, lambda: self.store.repair.answer(kind, items), now))
 
     def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes], now: float) -> list[Message]:
-        self._admission.clock_error = self._wall() - self._gc_driver.likely_time(now)
+        self._admission.clock_error = self._wall() - self._gc.likely_time(now)
         try:
             if self._transfer.initial_sync.is_awaited:
                 # This node may not know yet that the token is cancelled or used up.
@@ -362,31 +360,34 @@ class Membership(Scheduled):
         self, message: m.Received, digest: bytes, documents: list[bytes], now: float
     ) -> list[Message]:
         """A node presents its replica's digest, its certificates and, last, its record. Send it what it lacks."""
-        sender, curve, limits = message.sender, message.curve, self._introduction_limits
-        known = self.store.roster.members.get(sender) if sender is not None else None
-        wants_full_state = digest == EMPTY
-        if known is not None and not wants_full_state and documents and documents[-1] == known.record.raw:
+        sender, curve, store = message.sender, message.curve, self.store
+        known = store.roster.members.get(sender) if sender is not None else None
+        if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
             # The member has opened a repair in the same round, and the repair finds the differences.
             return []
-        changes = self.store.accept_documents(documents, self._wall(), now)
+        changes = store.accept_documents(documents, self._wall(), now)
         if changes.changed:
             # A newcomer expects that the member which has admitted it knows it at once.
             self._bursts.expedite()
         out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
-        records = current_records(self.store, documents)
-        answer = proof_of_removal(self.store, records, curve, self._wall())
+        records = introductions.current_records(store, documents)
+        answer = introductions.proof_of_removal(store, records, curve, self._wall())
         if changes.has_collected_record:
-            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(self.store)], now)
-        member, replica = introduced_member(self.store, records, curve), self.store.replica
-        if member is not None and wants_full_state:
-            state = limits.answer(curve, lambda: self._transfer.payloads_for(member), now)
-            # Building the list of taken host numbers reads all annexes, so the limit for repairs applies to it, too.
-            if not state and limits.try_begin_repair(curve, now):
-                state = self._transfer.taken_numbers(member)
-            answer += state
-        elif member is not None and known is None and digest != replica.digest.of():
-            answer += limits.answer(curve, lambda: self.store.repair.documents(replica), now)
+            proof = partial(introductions.proof_of_collection, store)
+            answer += self._introduction_limits.answer(curve, lambda: [time_payload(self._wall()), *proof()], now)
+        member = introductions.introduced_member(store, records, curve)
+        if member is not None and digest == EMPTY:
+            answer += self._full_state_for(member, now)
+        elif member is not None and known is None and digest != store.replica.digest.of():
+            answer += self._introduction_limits.answer(curve, lambda: store.repair.documents(store.replica), now)
         return out + self._send_to_curve(curve, m.Channel.MEMBERSHIP, answer)
+
+    def _full_state_for(self, member: Member, now: float) -> list[bytes]:
+        curve, limits = member.certified.curve, self._introduction_limits
+        if state := limits.answer(curve, lambda: self._transfer.payloads_for(member), now):
+            return state
+        # Building the list of taken host numbers reads all annexes, so the limit for repairs applies to it, too.
+        return self._transfer.taken_numbers(member) if limits.try_begin_repair(curve, now) else []
 
     def _send(self, to: NodeKey, payloads: Iterable[bytes]) -> list[Message]:
         return [m.SendMember(self._mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads]

@@ -5,7 +5,9 @@ The documents of one message are handled as a batch, whether they come from this
 1. Each document is parsed, and must name this mesh (`smeg/documents/verifier.py`).
 2. Its signature is verified, and so is the signer's certificate chain up to the mesh's root key (`chain.py`). A node's
    *credential* is the certificate or countersignature that admitted it.
-3. It is merged into the CRDT (`replica.py`): node records, annexes, and `Remove`s (leaves and all admin documents).
+3. It is merged into the CRDT (`replica.py`). That holds each node's *record* (its name and endpoints), its *annexes*
+   (further data that it signs), and `Remove`s. This wire kind covers a node's leave and, for compatibility, all that
+   admins sign, even settings. `Remove.node` is the key in the replica, which for most admin documents is just a hash.
 4. `roster.py` recomputes the members.
 
 A document that fails a check is counted by its error code and dropped; the rest of the batch is still processed.
@@ -115,8 +117,8 @@ class DocumentStore:
         """All raw documents, certificates first."""
         statements = [statement for node in self.replica for statement in self.replica.statements(node)]
         annexes = [annex for node in self.replica for annex in self.replica.sorted_annexes(node)]
-        others = (*statements, *self.replica.fallbacks.values(), *annexes)
-        return [*self.chain.documents(), *(document.raw for document in others)]
+        inactive = self.replica.fallbacks.values()
+        return [*self.chain.documents(), *(document.raw for document in (*statements, *inactive, *annexes))]
 
     def accept_documents(self, documents: Iterable[bytes], wall: int, received_at: float | None = None) -> StoreChanges:
         """Accept the documents that pass all checks, and update the members.
@@ -143,7 +145,7 @@ class DocumentStore:
         if changes.changed:
             self.roster.update(changes.changed, wall)
         if any(isinstance(remove, Confirmation | AdminChange) for remove in batch.removes):
-            # A node that an admin no longer confirms counts towards the limit of its invitation again.
+            # Admins exempt members from the limit of their invitation by a `Confirmation`, which may have ended now.
             self.chain.drop_excess()
             if dropped := self._drop_displaced_nodes(changes):
                 self.roster.update(dropped, wall)
@@ -156,7 +158,7 @@ class DocumentStore:
         return changes
 
     def collect_garbage(self, own: NodeKey, wall: int) -> StoreChanges:
-        """Drop the documents of ephemeral members whose leases ended before the GC horizon, except those of `own`."""
+        """Drop the documents of the ephemeral members that `gc` has found to be long gone, except those of `own`."""
         changes = StoreChanges(changed={node: [] for node in self.gc.collectable_nodes() if node != own})
         for node in changes.changed:
             self.replica.drop_node(node)
@@ -167,7 +169,7 @@ class DocumentStore:
         return changes
 
     def drop_retired_tokens(self, wall: int) -> StoreChanges:
-        """Drop the invitations, tags and revocations of expired, unused tokens (`retired_tokens.py`)."""
+        """Drop the invitations, tags and revocations of the tokens that an admin has *retired*: expired and unused."""
         documents = self.replica.admin_documents.values()
         changes = StoreChanges(changed={each.node: [] for each in documents if self._is_collected_token(each.token)})
         for key in changes.changed:
@@ -230,13 +232,12 @@ class DocumentStore:
 
     def _try_certificate(self, certificate: Certificate, batch: _Batch) -> None:
         try:
-            match certificate:
-                case AdminCertificate():
-                    self.chain.verify_admin(certificate.document.hash, batch.certificates)
-                case InviteCertificate():
-                    self.chain.verify_invite(certificate, batch.certificates)
-                case _:
-                    self.chain.verify_credential(certificate.document.hash, batch.certificates)
+            if isinstance(certificate, AdminCertificate):
+                self.chain.verify_admin(certificate.document.hash, batch.certificates)
+            elif isinstance(certificate, InviteCertificate):
+                self.chain.verify_invite(certificate, batch.certificates)
+            else:
+                self.chain.verify_credential(certificate.document.hash, batch.certificates)
         except RemoteError as error:
             if error.problem.code in RETRYABLE:
                 batch.changes.waiting.append(certificate.document.raw)
@@ -263,8 +264,9 @@ class DocumentStore:
         previous = self.replica.records.get(record.node)
         if previous is not None and (previous.hash == record.hash or record.counter < previous.counter):
             return
-        now, is_update = batch.received_at, previous is not None
-        if now is not None and is_update and not self._record_rates.has(record.node, now):
+        # The first record of a node is not limited.
+        charged_at = batch.received_at if previous is not None else None
+        if charged_at is not None and not self._record_rates.has(record.node, charged_at):
             raise RemoteError("author-rate", "this author writes too many records")
         if not self.verifier.signed(record, record.node):
             raise RemoteError("bad-signature", "the record is not signed by its node")
@@ -275,9 +277,9 @@ class DocumentStore:
             batch.changes.has_collected_record = True
             raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)
-        if now is not None and is_update:
+        if charged_at is not None:
             # The author is charged only now. Otherwise others could drain its token bucket with forged records.
-            self._record_rates.take(record.node, now)
+            self._record_rates.take(record.node, charged_at)
         if outcome.is_conflict:
             message = f"{record.name} published two records with counter {record.counter}"
             self._report_reused_counter(record, message, batch.changes)
@@ -290,10 +292,7 @@ class DocumentStore:
             batch.changes.obsolete += self._drop_if_renewed(previous.credential, certified)
 
     def _drop_if_renewed(self, old_credential: bytes, new: CertifiedNode) -> list[bytes]:
-        """Drop a credential that was renewed. Returns the hashes of the dropped documents.
-
-        If the node has joined again with another invitation, the old credential stays as a use of the first one.
-        """
+        """Drop a renewed credential, and return the dropped hashes. One from another invitation stays as its use."""
         old = self.chain.certified(old_credential)
         if old is None or old.joined_with != new.joined_with:
             return []
@@ -338,13 +337,16 @@ class DocumentStore:
         previous = self.replica.remove_under_same_key(remove)
         if previous is not None and previous.hash == remove.hash:
             return
-        signer = self._required_signer(remove, batch)
+        if isinstance(remove, Leave) and remove.node not in self.replica.records:
+            raise RemoteError("unknown-node", "an unknown node leaves")
+        signer = remove.node if isinstance(remove, Leave) else self._verify_authority(remove, batch).key
         if not self.verifier.signed(remove, signer):
             raise RemoteError("bad-signature", "the removal is not signed by its author")
         if isinstance(remove, AdminDocument):
+            # Only its signer's key tells a list of audit log entries from an eviction.
             remove = recognise_history_list(remove, signer)
             if not self._is_in_force(remove):
-                # The document is from the disk or from this node: `_required_signer` has refused all others.
+                # A removed admin's document from the disk or from this node is kept as an inactive *fallback*.
                 self.replica.add_fallback(remove)
                 return
         if not self.replica.add_remove(remove).is_stored:
@@ -358,22 +360,18 @@ class DocumentStore:
         if self.roster.is_removed(subject):
             self.replica.drop_annexes(subject)
 
-    def _required_signer(self, remove: Leave | AdminDocument, batch: _Batch) -> bytes:
-        """The key that must have signed a remove. Raises `RemoteError` if nobody may sign it."""
-        if isinstance(remove, Leave):
-            if remove.node not in self.replica.records:
-                raise RemoteError("unknown-node", "an unknown node leaves")
-            return remove.node
-        admin = self.chain.verify_admin(remove.by, batch.certificates)
-        if isinstance(remove, AdminChange):
-            self._check_admin_change(remove, admin)
-        elif remove.node != remove.expected_key(admin.key):
+    def _verify_authority(self, document: AdminDocument, batch: _Batch) -> AdminCertificate:
+        """Verify, store and return the certificate of a document's admin. Raises `RemoteError` if it may not sign."""
+        admin = self.chain.verify_admin(document.by, batch.certificates)
+        if isinstance(document, AdminChange):
+            self._check_admin_change(document, admin)
+        elif document.node != document.expected_key(admin.key):
             raise RemoteError("malformed", "the removal is stored under the wrong key")
-        elif batch.is_remote and not self._is_in_force(remove):
+        elif batch.is_remote and not self._is_in_force(document):
             raise RemoteError("admin-removed", "the document is by a node that is no longer an admin")
-        elif batch.is_remote and self._is_collected_token(remove.token):
+        elif batch.is_remote and self._is_collected_token(document.token):
             raise RemoteError("ended", "the document is about a token that is retired")
-        return admin.key
+        return admin
 
     def _is_in_force(self, document: AdminDocument) -> bool:
         return isinstance(document, AdminChange) or self.roster.admins.is_in_force(document.by, document.hash)

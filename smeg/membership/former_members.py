@@ -11,21 +11,19 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 
 MAX_REMEMBERED = 256
-_HIDDEN_PHRASE = "is ephemeral and does not answer, so it is hidden in"
 _PHRASES: Mapping[str, str] = {
     "leave": "has left",
     "evict": "was evicted from",
-    "hidden": _HIDDEN_PHRASE,
+    "hidden": "is ephemeral and does not answer, so it is hidden in",
     "forgotten": "was forgotten in",
 }
+"""By reason. A member is "forgotten" when an admin removes it because it is dead (`smeg-cli forget`)."""
 
 
 class FormerMembers:
-    __slots__ = ("_former",)
-
     def __init__(self) -> None:
         self._former: dict[NodeKey, tuple[str, str]] = {}
-        """By node, oldest first: its name, and the reason as a phrase for the error message."""
+        """By node, oldest first: its name, and the reason for its departure."""
 
     def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
         """Record the departures `gone`, (node, reason) pairs from `MembersChanged`. `before` has the names."""
@@ -33,7 +31,7 @@ class FormerMembers:
             member = before.get(node)
             if member is not None:
                 self._former.pop(node, None)
-                self._former[node] = member.record.name, _PHRASES.get(reason, "is no longer in")
+                self._former[node] = member.record.name, reason
         while len(self._former) > MAX_REMEMBERED:
             del self._former[next(iter(self._former))]
 
@@ -50,6 +48,7 @@ class FormerMembers:
         if not matches:
             return None
         name, reason = self._former[matches[-1]]
+        phrase = _PHRASES.get(reason, "is no longer in")
         rejoin_hint = "it can join again with a new token: `smeg-cli invite`"
-        hint = "it is back as soon as it answers" if reason == _HIDDEN_PHRASE else rejoin_hint
-        return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)
+        hint = "it is back as soon as it answers" if reason == "hidden" else rejoin_hint
+        return LocalError("unknown-node", f"{name} {phrase} {mesh}", hint)

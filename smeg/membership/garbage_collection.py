@@ -6,8 +6,8 @@ GC *horizon*: each node drops the members whose leases ended before it, and refu
 replicated, so all nodes drop the same documents, whatever their clocks show. The local clock only serves to ignore
 tallies dated in the future, so no peer can get a member dropped that keeps renewing its lease.
 
-Admin documents, the records of evicted nodes, and the certificates that other records need are never dropped. A node
-that returns with a new record is validated against these as if it had never been dropped.
+Admin documents, the records of evicted nodes, and the *credentials* (admission certificates) that other records need
+are never dropped. A node that returns with a new record is validated against these as if it had never been dropped.
 
 Tallies limit new admissions, but never affect existing members: a false count must not cost anybody its membership.
 """
@@ -18,29 +18,20 @@ from collections.abc import Iterable
 
 from immutables import Map
 
-from smeg.documents.certificates import InviteCertificate, Role
+from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
-from smeg.documents.presence_reports import DAY
 from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, CertifiedNode, Record
-from smeg.documents.tallies import (
-    LAST_DAY,
-    MAX_COUNTS,
-    Count,
-    Tally,
-    count_key,
-    last_day,
-    read_tally,
-    uses_by_count_key,
-)
+from smeg.documents.tallies import Tally, build_tally, count_key, read_tally
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict
 
-NO_TALLY = Tally(0, Map())
+NO_TALLY = Tally(before=0, counts=Map())
+"""The horizon while no tally is trusted. No lease ends before it."""
 
 
 class GarbageCollector:
-    """Tracks the tallies and the horizon, and finds what can be dropped. All times are in seconds since 1970."""
+    """Finds what can be dropped. `roster` decides which nodes are members. All times are in seconds since 1970."""
 
     def __init__(self, replica: Replica, chain: Chain, roster: Roster) -> None:
         self._replica = replica
@@ -70,7 +61,8 @@ class GarbageCollector:
                 self.published = self.published.delete(node) if tally is None else self.published.set(node, tally)
 
     def choose_horizon(self, time: int) -> bool:
-        """Choose the latest tally that is not later than `time`. Returns whether the horizon has changed."""
+        """Recompute `trusted` as of `time`, and make the latest of these tallies the horizon. If that changes the
+        horizon, count the uses up to it and return True."""
         self.trusted = {
             node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
         }
@@ -80,7 +72,7 @@ class GarbageCollector:
         if horizon == self.horizon:
             return False
         self.horizon = horizon
-        if horizon.before and horizon.before >= self._own_tally.before:
+        if horizon.before > 0 and horizon.before >= self._own_tally.before:
             self._own_tally = self.count(horizon.before)
         return True
 
@@ -90,7 +82,8 @@ class GarbageCollector:
             self._own_tally = self.count(time)
 
     def _may_sign(self, node: NodeKey, time: int) -> bool:
-        """Whether a node's tally is trusted: it is or was a peer, was not evicted, and its admission is valid."""
+        """Whether a node's tally is trusted: it is or was a peer, was not evicted, and its admission is not void,
+        whether by a revocation ("orphaned") or by the overuse of its token ("quarantined")."""
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
             return False
@@ -103,34 +96,32 @@ class GarbageCollector:
     def is_collectable(self, record: Record, horizon: Tally | None = None) -> bool:
         """Whether a record can be dropped: its lease ended before the horizon, and its token use is counted."""
         horizon = horizon or self.horizon
-        if not record.lease_end or record.lease_end >= horizon.before:
+        has_lease = record.lease_end > 0
+        if not has_lease or record.lease_end >= horizon.before:
             return False
         certified = self._chain.certified(record.credential)
-        return certified is not None and self._is_counted(certified, horizon)
+        return certified is not None and self._is_dispensable(certified, horizon)
 
-    def _is_counted(self, certified: CertifiedNode, horizon: Tally) -> bool:
-        """Whether a tally makes this admission's certificates unnecessary. A full tally may omit the invitation."""
+    def _is_dispensable(self, certified: CertifiedNode, horizon: Tally) -> bool:
+        """Whether a credential is ephemeral and old, and is needed neither to count a token use nor for an eviction."""
         if not certified.grant.ephemeral or certified.admitted_at + EPHEMERAL_LEASE_SECONDS >= horizon.before:
             return False
-        invite = self._invite(certified)
-        is_counted = count_key(certified) in horizon.counts or (invite is not None and invite.deadline < horizon.before)
-        return is_counted and not self._replica.evictions(certified.node)
-
-    def _invite(self, certified: CertifiedNode) -> InviteCertificate | None:
-        issuer = self._chain.issuer(certified.joined_with or b"")
-        return issuer if isinstance(issuer, InviteCertificate) else None
+        invite = self._chain.invitation(certified.joined_with)
+        has_token_expired = invite is not None and invite.deadline < horizon.before
+        is_use_tallied = count_key(certified) in horizon.counts
+        # A tally has a size limit, so it may omit expired tokens. Their uses no longer matter.
+        return (is_use_tallied or has_token_expired) and not self._replica.evictions(certified.node)
 
     def collectable_nodes(self, horizon: Tally | None = None) -> list[NodeKey]:
         """The nodes for whose records `is_collectable` holds. Scans all records."""
         return sorted(node for node, record in self._replica.records.items() if self.is_collectable(record, horizon))
 
     def unneeded_credentials(self) -> list[CertifiedNode]:
-        """The counted admissions that no record and no remaining admission depends on. Scans all of them."""
+        """The dispensable credentials that no record and no remaining credential depends on. Scans all of them."""
         referenced = {record.credential for record in self._replica.records.values()}
         credentials = self._chain.credentials
-        unneeded = {
-            key for key, each in credentials.items() if key not in referenced and self._is_counted(each, self.horizon)
-        }
+        unreferenced = (key for key in credentials if key not in referenced)
+        unneeded = {key for key in unreferenced if self._is_dispensable(credentials[key], self.horizon)}
         for certified in [each for key, each in credentials.items() if key not in unneeded]:
             parent = certified.parent
             while parent is not None and parent.credential in unneeded:
@@ -142,23 +133,11 @@ class GarbageCollector:
     def tallies(self) -> tuple[Tally, ...]:
         """Together with the stored certificates, these give the uses of all invitations."""
         tallies = (self._own_tally, *(self.trusted[node] for node in sorted(self.trusted)))
-        return tuple(tally for tally in tallies if tally.before)
+        return tuple(tally for tally in tallies if tally.before > 0)
 
     def count(self, before: int) -> Tally:
-        """Build a tally of all uses before a time that this node knows. Scans all certificates."""
+        """Tally the known uses before a time, by token and admitting peer (`count_key`). Scans all credentials."""
         credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
-        # The last day on which each token is valid: from its invitation if that is stored, else from earlier tallies.
-        carried: dict[bytes, int] = {}
-        for tally in self.tallies:
-            carried |= {key: min(count.last_day, carried.get(key, LAST_DAY)) for key, count in tally.counts.items()}
-        stored = {count_key(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
-        last_days = carried | stored
-        uses = uses_by_count_key(credentials, self.tallies, before)
-        counts = {key: Count(number, last_days.get(key, LAST_DAY)) for key, number in uses.items()}
-
-        def priority(key: bytes) -> tuple[bool, int, bytes]:
-            """Highest for a count whose certificates may be gone, and whose invitation is still valid."""
-            day = counts[key].last_day
-            return key in carried and day >= before // DAY, day, key
-
-        return Tally(before, {key: counts[key] for key in sorted(counts, key=priority)[-MAX_COUNTS:]})
+        invites = ((each, self._chain.invitation(each.joined_with)) for each in credentials)
+        deadlines = {count_key(each): invite.deadline for each, invite in invites if invite is not None}
+        return build_tally(before, credentials, self.tallies, deadlines)

@@ -1,9 +1,9 @@
 """Drives garbage collection (`garbage_collection.py`): renews this node's lease and, on a peer, signs tallies.
 
 The lease (`Record.lease_end`) keeps an ephemeral member from being collected. A *tally* counts the token uses before
-some time, and the latest tally is the GC *horizon*. Both use the median of the members' clocks (`clocks.py`). A tally's
-time must be in the past by both this host's clock and the median, and before the lease ends of all live members. So a
-wrong clock can only delay collection.
+some time. It is *published* in its signer's node record, and *trusted* if that is a peer and the time has passed. The
+latest trusted one is the GC *horizon*. Both leases and tallies use the median of the members' clocks (`clocks.py`).
+A tally is dated before this host's time, the median, and all live members' lease ends: a wrong clock only delays GC.
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
 monotonic seconds, and all others are seconds since 1970. A *quarantined* node joined with an overused token.
@@ -16,12 +16,12 @@ from random import Random
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.certificates import MAX_TIME, InviteCertificate, Role
+from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, Member
 from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import Tally
-from smeg.membership.clocks import ClockError, Clocks
+from smeg.membership.clocks import ClockOffset, Clocks
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.store_changes import StoreChanges
 
@@ -38,7 +38,7 @@ CLOCK_WAIT_ALONE_SECONDS = 120.0
 """How long a renewal waits for clock samples if no other member is up."""
 CLOCK_WAIT_SECONDS = 600.0
 """How long a renewal waits for clock samples if other members are up."""
-_WITHDRAW_TALLY = b""
+_EMPTY_TALLY = b""
 
 
 class GcDriver:
@@ -59,11 +59,11 @@ class GcDriver:
         self._last_retirement_inputs: tuple[Mapping[NodeKey, AdminDocument], bool] | None = None
         self._must_rejoin = False
 
-    def _clock_error(self, now: float) -> ClockError:
-        return self._clocks.error(self._wall(), now, len(self._store.roster.members) - 1)
+    def _clock_offset(self, now: float) -> ClockOffset:
+        return self._clocks.offset(self._wall(), now, len(self._store.roster.members) - 1)
 
     def likely_time(self, now: float) -> int:
-        return self._wall() - self._clock_error(now).estimate
+        return self._wall() - self._clock_offset(now).estimate
 
     @property
     def is_collected(self) -> bool:
@@ -78,10 +78,10 @@ class GcDriver:
         if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not force):
             return None
         self._last_horizon_inputs = inputs
-        error = self._clock_error(now)
-        if error.is_checked and abs(error.upper_bound - error.estimate) <= RETENTION_SECONDS:
-            gc.rewind_to(self._wall() - error.estimate)
-        if not gc.choose_horizon(self._wall() - error.upper_bound):
+        offset = self._clock_offset(now)
+        if offset.is_checked and abs(offset.upper_bound - offset.estimate) <= RETENTION_SECONDS:
+            gc.rewind_to(self._wall() - offset.estimate)
+        if not gc.choose_horizon(self._wall() - offset.upper_bound):
             return None
         return store.collect_garbage(self._own, self._wall())
 
@@ -114,7 +114,7 @@ class GcDriver:
         if self._renewal_due_at is None:
             self._renewal_due_at = now
         waited = now - self._renewal_due_at
-        if self._clock_error(now).is_checked or waited >= CLOCK_WAIT_SECONDS:
+        if self._clock_offset(now).is_checked or waited >= CLOCK_WAIT_SECONDS:
             return renewed_end
         if waited < CLOCK_WAIT_ALONE_SECONDS or not self._is_alone(own, offline):
             return lease_end
@@ -129,47 +129,51 @@ class GcDriver:
     def _needs_rejoin(self, own: Member) -> bool:
         """Whether the lease is long over but the token is still valid. All known peers may be gone, while the token
         leads to new ones. A clock that is past the token's deadline may be wrong, and joining would fail anyway."""
-        invite = self._store.chain.issuer(own.certified.joined_with or b"")
+        invite = self._store.chain.invitation(own.certified.joined_with)
         knew_peers = any(key != self._own for key in self._store.roster.members.rings.peers)
-        if not isinstance(invite, InviteCertificate) or not knew_peers or not own.record.lease_end:
+        if invite is None or not knew_peers or not own.record.lease_end:
             return False
         return own.record.lease_end + RETENTION_SECONDS < self._wall() < invite.deadline
 
     def _poll_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
-        """Check for a tally if due. Returns the record's new tally, `_WITHDRAW_TALLY`, or None for no change."""
-        members, error = self._store.roster.members, self._clock_error(now)
+        """The new value for the `tally` field of this node's record, or None if it needs no change now."""
+        members, offset = self._store.roster.members, self._clock_offset(now)
         is_member_peer = own.role is Role.PEER and self._own in members
-        if not is_member_peer or members.has_member_without_gc or not error.is_checked:
+        if not is_member_peer or members.has_member_without_gc or not offset.is_checked:
             return None
-        latest = _round_down_to_step(self._wall() - max(error.upper_bound, 0) - RETENTION_SECONDS)
-        inputs = latest, self._gc.trusted
-        if self._check_at is None and inputs != self._last_tally_inputs:
-            jitter = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(members))
-            self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, jitter)
-        if self._check_at is None or now < self._check_at:
+        latest = _round_down_to_step(self._wall() - max(offset.upper_bound, 0) - RETENTION_SECONDS)
+        if not self._is_check_due(latest, now):
             return None
+        self._check_at = None
         live = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
         lease_ends = (member.record.lease_end for member in live if member.record.lease_end)
         before = min([latest, *map(_round_down_to_step, lease_ends)])
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
-        self._check_at = None
-        self._last_tally_inputs = inputs if before == latest else None
+        self._last_tally_inputs = (latest, self._gc.trusted) if before == latest else None
         return self._tally_to_publish(before, own)
 
+    def _is_check_due(self, latest: int, now: float) -> bool:
+        """Start the timer if the `latest` possible horizon or the trusted tallies have changed, and poll it."""
+        if self._check_at is None and (latest, self._gc.trusted) != self._last_tally_inputs:
+            jitter = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(self._store.roster.members))
+            self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, jitter)
+        return self._check_at is not None and now >= self._check_at
+
     def _tally_to_publish(self, before: int, own: Member) -> bytes | None:
-        """Like `_poll_tally`: sign the tally for `before` if it lacks signers, and withdraw an outdated one."""
+        """The tally for `before` if it lacks signers, an empty one to withdraw this node's, or None for no change."""
         gc = self._gc
         tally = gc.count(max(before, gc.horizon.before))
-        # If the horizon is lost, this node's own count may be all that is left of the dropped uses.
-        is_lost = bool(gc.tallies) and not gc.horizon.before
-        if tally.before > gc.horizon.before and not is_lost and not gc.collectable_nodes(tally):
+        # If the horizon's records are gone, this node's own count may be all that is left of the dropped uses.
+        is_horizon_gone = bool(gc.tallies) and not gc.horizon.before
+        is_needless_advance = tally.before > gc.horizon.before and not (is_horizon_gone or gc.collectable_nodes(tally))
+        if is_needless_advance:
             tally = gc.count(gc.horizon.before)
         signers = gc.signers(tally)
         if self._own in signers:
             return None
         if tally.before and len(signers) < SIGNERS:
             return tally.pack()
-        return _WITHDRAW_TALLY if own.record.tally else None
+        return _EMPTY_TALLY if own.record.tally else None
 
 
 def _round_down_to_step(time: int) -> int:

@@ -3,12 +3,16 @@
 The log is computed from the replicated signed documents. Only each node's latest admission, change, eviction and leave
 are known, so the log is bounded by the replica. Admins sign lists of the entry ids that they know
 (`smeg.local.admin.history_lists`), so an omitted entry is detected, and the log can be verified offline.
+
+A node is admitted by an admin, or by a peer that *countersigns* its certificate. The `serial` number of a certificate
+is the time at which it was signed. `store.roster.certified` looks up the current certificate of a node.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
+from functools import partial
 from hashlib import blake2b
 from operator import attrgetter
 
@@ -18,18 +22,11 @@ from smeg.commands.admins import History, HistoryRow
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import is_expiry
-from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate
+from smeg.documents.certificates import AdminCertificate, Countersignature, Grant
 from smeg.documents.keys import NodeKey, base64
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.remove_keys import HISTORY_LISTS, history_list_key
-from smeg.documents.removes import (
-    AdminChange,
-    AdminDocument,
-    HistoryList,
-    InviteRevocation,
-    NodeEviction,
-    PermanentEviction,
-)
+from smeg.documents.removes import AdminChange, AdminDocument, HistoryList, InviteRevocation, NodeEviction
 from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder
@@ -90,47 +87,44 @@ def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         credential = store.verifier.read(certified.raw_credential)
         at = credential.at if isinstance(credential, Countersignature) else certified.serial
         ephemeral = certified.grant.ephemeral
-        yield HistoryEntry(at, HistoryEvent.ADMITTED, node, certified.countersigner or admin.key, ephemeral=ephemeral)
+        signer = certified.countersigner or admin.key
+        yield HistoryEntry(at, HistoryEvent.ADMITTED, about=node, by=signer, ephemeral=ephemeral)
         renewal = store.chain.node_certificate(certified).renewal
         if renewal is not None:
             detail = _describe_grant(certified.grant) + (", new WireGuard key" if renewal.former is not None else "")
-            yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, node, admin.key, detail)
+            yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, about=node, by=admin.key, detail=detail)
         if (leave := store.replica.leaves.get(node)) is not None:
-            yield HistoryEntry(leave.at, HistoryEvent.LEFT, node, node, ephemeral=ephemeral)
+            yield HistoryEntry(leave.at, HistoryEvent.LEFT, about=node, by=node, ephemeral=ephemeral)
 
 
 def _admin_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
     """The entries for documents that admins and the root key have signed."""
-    appointed = set()
-    for document in store.replica.admin_documents.values():
-        entry = _admin_entry(store, document)
-        if entry is not None:
-            yield entry
-            if entry.what is HistoryEvent.ADMIN_ADDED:
-                appointed.add(entry.about)
+    signed = [entry for each in store.replica.admin_documents.values() if (entry := _admin_entry(store, each))]
+    yield from signed
+    appointed = {entry.about for entry in signed if entry.what is HistoryEvent.ADMIN_ADDED}
     for admin in store.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
             # The first admin was not appointed by an admin change, but came with the mesh.
             appointed.add(admin.key)
-            yield HistoryEntry(admin.serial, HistoryEvent.ADMIN_ADDED, admin.key, admin.root)
+            yield HistoryEntry(admin.serial, HistoryEvent.ADMIN_ADDED, about=admin.key, by=admin.root)
 
 
 def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry | None:
     """The entry for an admin document, if it has one. An admin change in several parts has one entry."""
-    by = store.chain.issuer(document.by)
-    signer = by.key if by is not None else b""
+    signer = store.chain.issuer(document.by)
+    entry = partial(HistoryEntry, at=document.at, by=signer.key if signer is not None else b"")
     match document:
-        case AdminChange(part=0) if (about := store.chain.issuer(document_hash(document.admin))) is not None:
+        case AdminChange(part=0) if (admin := store.chain.issuer(document_hash(document.admin))) is not None:
             event = HistoryEvent.ADMIN_ADDED if document.appoints else HistoryEvent.ADMIN_REMOVED
-            return HistoryEntry(document.at or about.serial, event, about.key, signer)
+            # An undated document gets the time of the admin's certificate.
+            return entry(what=event, about=admin.key, at=document.at or admin.serial)
         case InviteRevocation():
-            invite = store.chain.issuer(document.invite)
-            detail = "it had expired" if isinstance(invite, InviteCertificate) and is_expiry(document, invite) else ""
-            token = document.invite[:PREFIX_BYTES]
-            ephemeral = document.token is not None
-            return HistoryEntry(document.at, HistoryEvent.TOKEN_CANCELLED, token, signer, detail, ephemeral=ephemeral)
-        case NodeEviction() if not isinstance(document, PermanentEviction):
-            return HistoryEntry(document.at, HistoryEvent.EVICTED, document.node, signer, document.reason)
+            invite = store.chain.invitation(document.invite)
+            detail = "it had expired" if invite is not None and is_expiry(document, invite) else ""
+            token, is_dropped_with_token = document.invite[:PREFIX_BYTES], document.token is not None
+            return entry(what=HistoryEvent.TOKEN_CANCELLED, about=token, detail=detail, ephemeral=is_dropped_with_token)
+        case NodeEviction() if type(document) is NodeEviction:  # Its subclass is for copies of evictions.
+            return entry(what=HistoryEvent.EVICTED, about=document.node, detail=document.reason)
     return None
 
 
@@ -147,7 +141,8 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         for line in kind.history(settings, member_name):
             if (by := store.chain.issuer(line.signed_version.by)) is not None:
                 at, version = line.time_and_number or (line.signed_version.at, line.signed_version.version)
-                yield HistoryEntry(at, kind.event, line.subject or by.key, by.key, line.detail, version, name=line.name)
+                about = line.subject or by.key
+                yield HistoryEntry(at, kind.event, about, by.key, detail=line.detail, version=version, name=line.name)
 
 
 def _describe_grant(grant: Grant) -> str:
@@ -159,8 +154,8 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
     `CHANGED` is not listed: it cannot be hidden, because the node's record refers to the new certificate. The entries
-    of settings are not listed, because older releases would report them as missing. Nor are the entries of ephemeral
-    members and of tokens, which would be missing once they are dropped.
+    of settings are not listed, because older releases would report them as missing. Nor are `ephemeral` entries,
+    which would be missing after garbage collection.
     """
     listed_events = set(HistoryEvent) - {HistoryEvent.CHANGED}
     return frozenset(entry.id for entry in history if entry.what in listed_events and not entry.ephemeral)
@@ -180,6 +175,15 @@ def _founder_name(store: DocumentStore, admin: AdminCertificate) -> str:
     nodes = ((record.name, store.roster.certified(node)) for node, record in store.replica.records.items())
     names = [name for name, certified in nodes if certified is not None and is_founder(certified, admin)]
     return names[0] if len(names) == 1 else ""
+
+
+def _key_names(store: DocumentStore) -> dict[bytes, str]:
+    """The names to show for the keys of admins, the root key and the keys of nodes."""
+    admins = [admin for admin in store.chain.issuers.values() if isinstance(admin, AdminCertificate)]
+    names: dict[bytes, str] = {admin.key: _founder_name(store, admin) or "an admin key" for admin in admins}
+    names |= {admin.root: "the root key" for admin in admins}
+    names.update((node, record.name) for node, record in store.replica.records.items())
+    return names
 
 
 def documents(store: DocumentStore) -> list[bytes]:
@@ -206,22 +210,14 @@ def history_as_json(store: DocumentStore) -> History:
     lists = _signed_lists(store)
     missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}
     listed_at = max((each.at for each in lists), default=0)
-    records = store.replica.records
-    admins = [admin for admin in store.chain.issuers.values() if isinstance(admin, AdminCertificate)]
-    key_names: dict[bytes, str] = {admin.key: _founder_name(store, admin) or "an admin key" for admin in admins}
-    key_names |= {admin.root: "the root key" for admin in admins}
-
-    def name_of(key: bytes) -> str:
-        record = records.get(NodeKey(key))
-        return record.name if record is not None else key_names.get(key, "")
-
+    names = _key_names(store)
     rows: list[HistoryRow] = [
         {
             "at": entry.at,
             "what": str(entry.what),
-            "name": entry.name or name_of(entry.about),
+            "name": entry.name or names.get(entry.about, ""),
             "id": node_id(NodeKey(entry.about)),
-            "by": name_of(entry.by),
+            "by": names.get(entry.by, ""),
             "signer": node_id(NodeKey(entry.by)),
             "detail": entry.detail,
         }

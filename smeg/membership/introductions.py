@@ -2,13 +2,15 @@
 
 A node introduces itself after a join or restart (`smeg/local/contacts.py`), and in some anti-entropy rounds, because
 the receiver may not know it. The response has all documents of the mesh if the sender's replica is empty, or if the
-sender was unknown and its replica differs. A former member instead gets the documents that ended its membership.
+sender was unknown and its replica differs. A former member instead gets the documents that ended its membership, which
+`store.roster`, the table of members, finds. A record names its *credential*: the certificate that admitted its node.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
+from itertools import accumulate
 
 from smeg import messages as m
 from smeg.documents.records import Member, Record
@@ -20,18 +22,15 @@ from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack
 
 MAX_INTRODUCTION_ITEMS = 256
 """Further items of an introduction are ignored."""
+_LENGTH_PREFIX_BYTES = 2
 
 
 def introduction_payload(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
-    """Of a very long chain of countersigners only the end is sent, and the receiver requests the rest."""
-    size = len(own.raw) + DIGEST_BYTES
-    fitting: list[bytes] = []
-    for raw in reversed(certificates):
-        size += len(raw) + 2
-        if size > MAX_PAYLOAD:
-            break
-        fitting.append(raw)
-    return pack(PayloadKind.INTRODUCTION, [digest, *reversed(fitting), own.raw])
+    """Build an introduction. If the certificate chain is too long, its end is sent, and the receiver asks for more."""
+    room = MAX_PAYLOAD - len(own.raw) - DIGEST_BYTES
+    tail_sizes = accumulate(_LENGTH_PREFIX_BYTES + len(raw) for raw in reversed(certificates))
+    omitted = sum(size > room for size in tail_sizes)
+    return pack(PayloadKind.INTRODUCTION, [digest, *certificates[omitted:], own.raw])
 
 
 def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Record]:
@@ -46,13 +45,14 @@ def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Re
 
 
 def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: bytes, wall: int) -> list[bytes]:
-    """The payloads that prove why the nodes of these records are not members. `curve` is the sender's CURVE key."""
+    """The payloads that prove why the nodes of these records are not members: admins' documents, and the records
+    in which others report a year of absence. `curve` is the sender's CURVE key."""
     documents: list[bytes] = []
     for record in records:
         for document in store.roster.proof_of_removal(record.node, curve):
             documents += store.chain.with_issuers(document)
-        for reporter in store.roster.proof_of_absence(record.node, wall):
-            documents += [*store.chain.ancestry([reporter.credential]), reporter.raw]
+        for report in store.roster.proof_of_absence(record.node, wall):
+            documents += [*store.chain.ancestry([report.credential]), report.raw]
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
@@ -66,9 +66,10 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
 
 
 def proof_of_collection(store: DocumentStore) -> list[bytes]:
-    """The payloads that prove to an ephemeral member why it was garbage-collected: a record with the GC horizon."""
-    signers = store.gc.signers(store.gc.horizon)[:1]
-    records = [store.replica.records[node] for node in signers if node in store.replica.records]
+    """The payloads that prove to an ephemeral member why it was garbage-collected: the record of one peer that has
+    signed the *horizon*, the time before which absent ephemeral members are dropped."""
+    one_signer = store.gc.signers(store.gc.horizon)[:1]
+    records = [store.replica.records[node] for node in one_signer if node in store.replica.records]
     documents = (raw for each in records for raw in (*store.chain.ancestry([each.credential]), each.raw))
     return list(chunks(PayloadKind.DOCUMENTS, documents))
 

@@ -46,6 +46,7 @@ class NameConflictCheck:
         self._own = own
         self._name: str | None = None
         self._check_times: list[float] = []
+        """The monotonic times of the checks that are still to run for `_name`."""
         self._nodes_before_name: frozenset[NodeKey] | None = None
         """The nodes that existed when this node took its name. None until it knows them all. A node that joins later
         cannot have had the name before, although its first record does not list this node yet."""
@@ -63,25 +64,30 @@ class NameConflictCheck:
         members: Members,
         schedule: Schedule,
         is_catching_up: bool = False,
-        absent: Callable[[], Mapping[NodeKey, Member]] = dict,
+        absent: Callable[[], Mapping[NodeKey, Member]] = lambda: {},
     ) -> tuple[NodeKey, ...] | None:
         """Run a check if one is due, and return the earlier holders for this node's record; otherwise None. `absent`
         returns the nodes that are not among `members`, but may return."""
         if self._name != name:
             self._name, self._nodes_before_name = name, None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
-        is_last_check = len(self._check_times) == 1
-        if not self._check_times or (is_last_check and is_catching_up):
+        last_check_must_wait = is_catching_up and len(self._check_times) == 1
+        if not self._check_times or last_check_must_wait:
             return None
-        if is_due := schedule.is_due(self._check_times[0]):
-            self._check_times.pop(0)
+        is_due = self._pop_due_check(schedule)
         knows_all_members = not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members
-        has_just_caught_up = knows_all_members and self._nodes_before_name is None
-        if has_just_caught_up:
+        if knows_all_members and self._nodes_before_name is None:
+            # Record the nodes that exist now, and check at once.
             self._nodes_before_name = frozenset((*members.table, *absent()))
-        if not is_due and not has_just_caught_up:
+        elif not is_due:
             return None
         return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_EARLIER_HOLDERS]
+
+    def _pop_due_check(self, schedule: Schedule) -> bool:
+        is_due = schedule.is_due(self._check_times[0])
+        if is_due:
+            del self._check_times[0]
+        return is_due
 
     def _first_holders(self, name: str, nodes: Mapping[NodeKey, Member]) -> list[NodeKey]:
         namesakes = [key for key, member in nodes.items() if member.record.name == name and self._is_earlier(member)]

@@ -54,6 +54,7 @@ class Recovery:
         self._computed_for: Mapping[NodeKey, AdminDocument] | None = None
         """The documents from which `_manifest`, `_missing` and `_loss` were last computed."""
         self._saved: Manifest | None = None
+        """The manifest that needs no saving. None after `request_save`."""
         self._may_save = False
         self._loss: Loss | None = None
 
@@ -65,6 +66,7 @@ class Recovery:
 
     @property
     def problem(self) -> Problem | None:
+        """The loss as of the last `update`, which the actor runs before it asks."""
         return self._loss.error(self._name).problem if self._loss is not None else None
 
     def admits_tokens_since(self) -> int:
@@ -77,55 +79,58 @@ class Recovery:
     def update(self) -> list[Message]:
         """Return `SaveManifest` if the manifest has changed. The documents must have been sent to disk first."""
         self._recompute()
-        if not self._may_save or self._manifest is self._saved:
-            return []
-        before, self._saved = self._saved, self._manifest
-        return [m.SaveManifest(self._store.mesh, self._manifest)] if before != self._manifest else []
+        has_changed = self._manifest != self._saved
+        self._saved = self._manifest
+        return [m.SaveManifest(self._store.mesh, self._manifest)] if has_changed and self._may_save else []
 
     def request_save(self) -> None:
         """Make the next `update` save the manifest. Until the first request, the mesh may have no folder to save in."""
         self._may_save, self._saved = True, None
 
     def _recompute(self) -> None:
-        """Recompute the missing entries, the manifest and the loss if the admin documents have changed."""
-        documents, manifest = self._store.replica.admin_documents, self._manifest
-        if documents is self._computed_for:
-            return
-        self._computed_for = documents
+        """If the admin documents have changed, recompute the loss, and tell anti-entropy whether there is one."""
+        documents = self._store.replica.admin_documents
+        if documents is not self._computed_for:
+            self._computed_for = documents
+            self._update_manifest(documents)
+            self._loss = self._current_loss(documents)
+            self._store.repair.is_intact = self._loss is None
+
+    def _update_manifest(self, documents: Mapping[NodeKey, AdminDocument]) -> None:
+        """Remove the recovered entries from `_missing`, and list the rest together with the present documents."""
+        manifest = self._manifest
         rules = merged_state_of(enforced_rules.SETTING, documents.values())
         # Rules on trial (commit-confirmed) cannot replace lost rules: nothing would be left after the rollback.
         permanent_rules = rules.without_trials().setting
         if permanent_rules is not None and permanent_rules.version >= manifest.rules_version:
             self._missing = tuple(each for each in self._missing if each.topic is not Topic.RULES)
         self._missing = tuple(filter(self._is_missing, self._missing))
-        lost_topics = {each.topic for each in self._missing}
-        present = tuple(_entries(documents))
+        are_rules_lost = any(each.topic is Topic.RULES for each in self._missing)
         are_losses_unknown = manifest.was_damaged and manifest.entries is None
         are_rules_present = any(each is not None and each.value for each in (rules.setting, permanent_rules))
         self._manifest = replace(
             manifest,
-            entries=None if are_losses_unknown else (*self._missing, *present),
+            entries=None if are_losses_unknown else (*self._missing, *_entries(documents)),
             rules_version=max(manifest.rules_version, rules.highest_number),
-            has_rules=are_rules_present or (manifest.has_rules and Topic.RULES in lost_topics),
+            has_rules=are_rules_present or (manifest.has_rules and are_rules_lost),
         )
-        self._loss = self._current_loss(lost_topics, present)
-        self._store.repair.is_intact = self._loss is None
 
-    def _current_loss(self, lost: set[Topic], present: tuple[ManifestEntry, ...]) -> Loss | None:
-        if self._manifest.entries is None:
-            return Loss(None, denies_all=True)
+    def _current_loss(self, documents: Mapping[NodeKey, AdminDocument]) -> Loss | None:
+        if self._manifest.entries is None:  # The database was damaged before it had a manifest.
+            return Loss(topics=None, denies_all=True)
+        lost = {each.topic for each in self._missing}
         if not lost and not self._manifest.was_damaged:
             return None
         # A revoked tag applies again if only the document that granted it is left.
-        has_stale_tags = Topic.TAGS in lost and any(each.topic is Topic.TAGS for each in present)
+        has_stale_tags = Topic.TAGS in lost and Topic.TAGS in map(_topic, documents.values())
         denies_all = self._manifest.has_rules and (Topic.RULES in lost or has_stale_tags)
         return Loss(tuple(each for each in Topic if each in lost), denies_all)
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
         replica, key = self._store.replica, NodeKey(entry.key)
         found = (documents[key] for documents in (replica.admin_documents, replica.fallbacks) if key in documents)
-        is_retired = entry.token in self._store.roster.removals.retired
-        return not is_retired and all(each.serial < entry.serial for each in found)
+        is_of_expired_unused_token = entry.token in self._store.roster.removals.retired
+        return not is_of_expired_unused_token and all(each.serial < entry.serial for each in found)
 
     def without_evicted(self, members: Members) -> Members:
         """Filter out the members that the manifest lists as evicted, although their evictions are lost."""

@@ -3,7 +3,10 @@
 A node is *orphaned* if its admission is void (`_is_admission_void`), or if the peer that countersigned its certificate
 is orphaned. An admin lists in each eviction the nodes that stay (`smeg/local/admin/evicting.py`), so orphans are mostly
 nodes that the admin did not know. A token is *retired* once its admin has signed that it expired and has no users
-(`retired_tokens.py`).
+(`retired_tokens.py`). A revocation is `closed` if it also ends the membership of the invitation's unlisted users.
+
+An admin document is stored under the key `document.node`, often just a hash. The node that it evicts is its `subject`.
+A node's *record* is its signed description of itself, and `serial` numbers order its certificates and evictions.
 """
 
 from __future__ import annotations
@@ -13,7 +16,6 @@ from collections.abc import Iterable
 from immutables import Map
 
 from smeg.documents.admin_documents import is_expiry
-from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Record
 from smeg.documents.removes import AdminDocument, Confirmation, ExpiredTokens, ForgottenRecords, Revocation
@@ -37,7 +39,7 @@ class Removals:
         self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
         """By the first 8 bytes of the hash of a record: the document that removes its node as dead."""
         self._revocations: Map[bytes, Map[NodeKey, Revocation]] = Map()
-        """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
+        """The closed revocations, by invitation and key."""
         self.retired = RetiredTokens()
         self._orphan_cache: Map[bytes, bool] = Map()
 
@@ -56,7 +58,7 @@ class Removals:
         keys = [key for key in changed if self._replica.admin_documents.get(key) is not self._applied.get(key)]
         affected = self._apply(keys) if keys else set()
         if self._admin_changes is not self._replica.admin_changes:
-            # An admin that was added or removed may have invited or evicted any node.
+            # An admin that was added or removed may have invited or evicted any node. `_apply` has cleared the cache.
             self._admin_changes = self._replica.admin_changes
             affected |= set(self._replica.records)
         return affected
@@ -104,8 +106,8 @@ class Removals:
         return {node for node, token in tokens if (token in before) != (token in self.retired)}
 
     def _token(self, certified: CertifiedNode) -> TokenSummary | None:
-        invite = self._chain.issuer(certified.invite) if certified.invite is not None else None
-        return TokenSummary.of(invite) if isinstance(invite, InviteCertificate) else None
+        invite = self._chain.invitation(certified.invite)
+        return None if invite is None else TokenSummary.of(invite)
 
     def _retired_by(self, certified: CertifiedNode) -> ExpiredTokens | None:
         """The document that has retired the token of a node. A confirmed permanent node stays: see `_excludes`."""
@@ -187,8 +189,8 @@ class Removals:
         if they are not listed: an admin whose disk was restored from a backup may not know all users."""
         if not revocation.excludes(certified):
             return False
-        invite = self._chain.issuer(revocation.invite)
-        expired = isinstance(invite, InviteCertificate) and is_expiry(revocation, invite)
+        invite = self._chain.invitation(revocation.invite)
+        expired = invite is not None and is_expiry(revocation, invite)
         return not expired or not self.is_confirmed(certified.node)
 
     def is_confirmed(self, node: NodeKey) -> bool:
@@ -212,13 +214,13 @@ class Removals:
 
     def documents_about(self, certified: CertifiedNode) -> list[AdminDocument]:
         """The documents of admins that concern a node, its countersigner, and so on."""
-        revocations: dict[NodeKey, AdminDocument] = {}
+        by_key: dict[NodeKey, AdminDocument] = {}
         admin_changes: Iterable[AdminDocument] = ()
         for ancestor in certified.with_ancestors():
             for revocation in (*self._replica.evictions(ancestor.node), *self._revocations_of_invite(ancestor)):
-                revocations[revocation.node] = revocation
+                by_key[revocation.node] = revocation
             if (retirement := self._retired_by(ancestor)) is not None:
-                revocations[retirement.node] = retirement
+                by_key[retirement.node] = retirement
             if not self._is_issuer_valid(ancestor):
                 admin_changes = self._replica.admin_changes.values()
-        return [*(revocations[key] for key in sorted(revocations)), *admin_changes]
+        return [*(by_key[key] for key in sorted(by_key)), *admin_changes]

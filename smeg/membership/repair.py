@@ -8,8 +8,9 @@
 4. A node may have many annexes, of which only one differs. So for a node with annexes, the receiver instead lists the
    annexes that it has (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in reverse.
 
-A *range* holds the node keys with one hexadecimal prefix. A node that has lost documents (`recovery.py`) never sends
-the digest or the description of the root range, so either message proves that its sender is intact.
+A node's documents are its *credential* (the certificate that admitted it), its *statements* (its record, leave and
+eviction), and its *annexes* (further data that it signs). A *range* holds the node keys with one hexadecimal prefix.
+A node that has lost documents never sends the root range's digest or description, so either proves that it is intact.
 
 `Repair` keeps no session state, so an interrupted repair costs nothing. `repair_rounds.py` decides when to open one.
 """
@@ -18,6 +19,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from functools import partial
+
+from msgspec import Struct
 
 from smeg.documents.annexes import MAX_ANNEXES
 from smeg.documents.keys import KEY_BYTES, NodeKey
@@ -44,6 +47,27 @@ _ROOT_RANGE = ""
 _KIND_BYTES = 1
 _ITEM_OVERHEAD = 2
 """Bytes that a payload needs for each item, beside the item itself."""
+
+
+class _Difference(Struct):
+    they_lack: list[NodeKey] = []
+    differing: list[NodeKey] = []
+    we_lack: list[bytes] = []
+    """Key prefixes."""
+
+    def add_range(self, ours: dict[NodeKey, bytes], theirs: Collection[bytes]) -> None:
+        """Compare our digests of the nodes in a range with the entries (key prefix and digest) of their listing."""
+        our_entries = {key: key[:_PREFIX_BYTES] + digest for key, digest in ours.items()}
+        their_prefixes = {entry[:_PREFIX_BYTES] for entry in theirs}
+        unmatched = [key for key, entry in our_entries.items() if entry not in theirs]
+        differing = [key for key in unmatched if key[:_PREFIX_BYTES] in their_prefixes]
+        self.differing += differing
+        self.they_lack += [key for key in unmatched if key not in differing]
+        # Anybody can make two keys with the same prefix. So an unknown entry may belong to a second node, even if
+        # its prefix is known. A request for a prefix brings all nodes with it, so one request is enough.
+        requested = {key[:_PREFIX_BYTES] for key in differing}
+        unknown = (entry[:_PREFIX_BYTES] for entry in theirs if entry not in our_entries.values())
+        self.we_lack += [prefix for prefix in unknown if prefix not in requested]
 
 
 class Repair:
@@ -77,12 +101,14 @@ class Repair:
             case PayloadKind.GET_WITH_CERTIFICATES:
                 return self.documents(self._requested_nodes(items))
             case PayloadKind.GET_DOCUMENTS:
-                return self._documents_without_certificates(self._requested_nodes(items))
+                # The other side has the certificates, or else asks for them.
+                bundles = (bundle for node in self._requested_nodes(items) for bundle in self._documents_of(node))
+                return _pack_bundles(PayloadKind.DOCUMENTS, bundles)
             case PayloadKind.GET_OTHER_DOCUMENTS:
                 return self._compare_annexes(*_read_annex_ids(items))
             case PayloadKind.GET_OTHER_ANNEXES:
                 node, their_ids = _read_annex_ids(items)
-                return _pack_bundles(PayloadKind.DOCUMENTS, self._annexes(node, their_ids))
+                return _pack_bundles(PayloadKind.DOCUMENTS, self._annex_bundles([node], their_ids))
             case _:
                 raise RemoteError("malformed", f"{kind.name} is not a message of membership gossip")
 
@@ -101,8 +127,8 @@ class Repair:
     def full_state(
         self, first: Iterable[NodeKey], members: Collection[NodeKey], reserved: int = 0
     ) -> tuple[list[bytes], list[bytes]]:
-        """All documents, for a state transfer, as two lists of payloads: those without records of non-members, and the
-        rest. The members in `first` come first. Each payload leaves room for one more item and `reserved` bytes."""
+        """All documents, for a state transfer, as the payloads about members and admins, and those about former
+        members. The members in `first` come first. Each payload leaves room for one more item and `reserved` bytes."""
         sent = set[bytes]()
         leading = [key for key in dict.fromkeys(first) if key in members]
         remaining = [key for key in self._replica if key in members and key not in leading]
@@ -110,21 +136,20 @@ class Repair:
         documents = [document for _, document in sorted(self._replica.admin_documents.items())]
         # A joining node must know the admins and the access rules before it has tunnels to others.
         settings = [each for each in documents if isinstance(each, AdminChange | SettingPart)]
-        confirmations = [each for each in documents if isinstance(each, Confirmation)]
+        lists_of_members = [each for each in documents if isinstance(each, Confirmation)]
         rest = [each for each in documents if not isinstance(each, AdminChange | SettingPart | Confirmation)]
         of_members = [
             *self._admin_bundles(settings, sent),
             *self._record_bundles(leading, sent),
-            *self._admin_bundles(confirmations, sent),
+            *self._admin_bundles(lists_of_members, sent),
             *self._record_bundles(remaining, sent),
             # Nobody becomes a member by an annex, and one author may have many.
             *self._annex_bundles((*leading, *remaining)),
             *self._admin_bundles(rest, sent),
         ]
         of_former_members = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
-        to_payloads = partial(
-            _pack_bundles, PayloadKind.FULL_STATE, max_items=MAX_ITEMS - 1, max_bytes=MAX_PAYLOAD - reserved
-        )
+        max_bytes = MAX_PAYLOAD - reserved
+        to_payloads = partial(_pack_bundles, PayloadKind.FULL_STATE, max_items=MAX_ITEMS - 1, max_bytes=max_bytes)
         return to_payloads(of_members), to_payloads(of_former_members)
 
     def credentials_of(self, invite: bytes) -> list[bytes]:
@@ -159,21 +184,13 @@ class Repair:
                 sent.add(digest)
                 yield digest, bundle
 
-    def _annex_bundles(self, nodes: Iterable[NodeKey]) -> Iterator[list[bytes]]:
-        return (bundle for node in nodes for bundle in self._annexes(node))
+    def _annex_bundles(self, nodes: Iterable[NodeKey], their_ids: Collection[bytes] = ()) -> list[list[bytes]]:
+        annexes = (annex for node in nodes for annex in self._replica.sorted_annexes(node))
+        return [[annex.raw] for annex in annexes if annex.hash[:_ANNEX_ID_BYTES] not in their_ids]
 
-    def _documents_without_certificates(self, nodes: Iterable[NodeKey]) -> list[bytes]:
-        """All documents of some nodes without certificates. The other side has these, or else asks for them."""
-        return _pack_bundles(PayloadKind.DOCUMENTS, (bundle for node in nodes for bundle in self._documents_of(node)))
-
-    def _documents_of(self, node: NodeKey, their_ids: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
+    def _documents_of(self, node: NodeKey, their_ids: Collection[bytes] = ()) -> list[list[bytes]]:
         """All documents about a node and by it, except certificates and the annexes whose ids are in `their_ids`."""
-        return [*([statement.raw] for statement in self._replica.statements(node)), *self._annexes(node, their_ids)]
-
-    def _annexes(self, node: NodeKey, their_ids: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
-        return [
-            [annex.raw] for annex in self._replica.sorted_annexes(node) if annex.hash[:_ANNEX_ID_BYTES] not in their_ids
-        ]
+        return [[each.raw] for each in self._replica.statements(node)] + self._annex_bundles([node], their_ids)
 
     def _annex_ids(self, node: NodeKey) -> list[bytes]:
         return [annex.hash[:_ANNEX_ID_BYTES] for annex in self._replica.sorted_annexes(node)]
@@ -220,30 +237,19 @@ class Repair:
     def _compare_listings(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
         """Compare the other side's listings with ours: send the nodes that it lacks, and request those that we lack."""
         large: list[str] = []
-        they_lack: list[NodeKey] = []
-        differing: list[NodeKey] = []
-        we_lack: list[bytes] = []
+        difference = _Difference()
         for digits, listing in ranges:
-            theirs = dict.fromkeys(_read_listing(listing))
+            theirs = dict.fromkeys(_split(listing, _ENTRY_BYTES, MAX_LISTED, name="list"))
             if self._replica.digest.size(digits) > MAX_LISTED:
                 # A node that follows the protocol does not list a range that is large here.
                 large.append(digits)
-                continue
-            ours = {key: key[:_PREFIX_BYTES] + digest for key, digest in self._replica.digest.listing(digits).items()}
-            their_prefixes = {entry[:_PREFIX_BYTES] for entry in theirs}
-            they_lack += [key for key in ours if key[:_PREFIX_BYTES] not in their_prefixes]
-            changed = [key for key in ours if key[:_PREFIX_BYTES] in their_prefixes and ours[key] not in theirs]
-            differing += changed
-            # Anybody can make two keys with the same prefix. So an unknown entry may belong to a second node, even if
-            # its prefix is known. A request for a prefix brings all nodes with it, so one request is enough.
-            requested = {key[:_PREFIX_BYTES] for key in changed}
-            unknown = (entry[:_PREFIX_BYTES] for entry in theirs if entry not in ours.values())
-            we_lack += [prefix for prefix in unknown if prefix not in requested]
+            else:
+                difference.add_range(ours=self._replica.digest.listing(digits), theirs=theirs)
         return [
             *self._describe_ranges(large),
-            *self.documents(they_lack),
-            *self._exchange_documents(differing),
-            *_pack_bundles(PayloadKind.GET_WITH_CERTIFICATES, ([prefix] for prefix in we_lack), MAX_NODES),
+            *self.documents(difference.they_lack),
+            *self._exchange_documents(difference.differing),
+            *_pack_bundles(PayloadKind.GET_WITH_CERTIFICATES, ([each] for each in difference.we_lack), MAX_NODES),
         ]
 
     def _exchange_documents(self, nodes: list[NodeKey]) -> list[bytes]:
@@ -288,19 +294,16 @@ def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:
     return [(_digits(digits), content) for digits, content in zip(items[::2], items[1::2], strict=True)]
 
 
-def _read_listing(listing: bytes) -> list[bytes]:
-    """The entries of a listing."""
-    if len(listing) % _ENTRY_BYTES or len(listing) > MAX_LISTED * _ENTRY_BYTES:
-        raise RemoteError("malformed", "the list has the wrong length")
-    return [listing[at : at + _ENTRY_BYTES] for at in range(0, len(listing), _ENTRY_BYTES)]
+def _split(packed: bytes, entry_bytes: int, max_entries: int, name: str) -> list[bytes]:
+    if len(packed) % entry_bytes or len(packed) > max_entries * entry_bytes:
+        raise RemoteError("malformed", f"the {name} has the wrong length")
+    return [packed[at : at + entry_bytes] for at in range(0, len(packed), entry_bytes)]
 
 
 def _read_annex_ids(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
     """The node in a message, and the ids of its annexes."""
     node, ids = expect(items, KEY_BYTES, None)
-    if len(ids) % _ANNEX_ID_BYTES or len(ids) > MAX_ANNEXES * _ANNEX_ID_BYTES:
-        raise RemoteError("malformed", "the list of annexes has the wrong length")
-    return NodeKey(node), frozenset(ids[at : at + _ANNEX_ID_BYTES] for at in range(0, len(ids), _ANNEX_ID_BYTES))
+    return NodeKey(node), frozenset(_split(ids, _ANNEX_ID_BYTES, MAX_ANNEXES, name="list of annexes"))
 
 
 def _digits(raw: bytes) -> str:

@@ -45,13 +45,13 @@ class RepairRounds:
         self._random = random
         self._interval = interval
         self.due_at: float | None = None
-        self._started_at = 0.0
+        self._intact_since = 0.0
         """When this node started, or last lacked documents."""
         self.changed_at = 0.0
         """When documents, or the states of members, last changed."""
 
     def start(self, now: float) -> None:
-        self._started_at = now
+        self._intact_since = now
         self.due_at = now + self._random.uniform(0.05, 0.5) * min(1.0, self._interval)
 
     def begin_round(
@@ -61,7 +61,7 @@ class RepairRounds:
         interval = self._interval
         if not self._store.repair.is_intact:
             interval = min(interval, RECOVERY_INTERVAL)
-            self.changed_at = self._started_at = now
+            self.changed_at = self._intact_since = now
         if self._own in members.metered:
             interval *= METERED_FACTOR
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
@@ -77,8 +77,8 @@ class RepairRounds:
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
         is_routine = self._random.random() < INTRODUCTION_FRACTION and not self._exchanges_heartbeats(members, partner)
-        is_lease_over = own is not None and 0 < own.record.lease_end < wall
-        if own is not None and (is_routine or is_offline or is_lease_over):
+        is_expired_ephemeral = own is not None and 0 < own.record.lease_end < wall
+        if own is not None and (is_routine or is_offline or is_expired_ephemeral):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a non-member and ignores the messages above.
             certificates = store.chain.ancestry([own.record.credential])
@@ -87,7 +87,7 @@ class RepairRounds:
         return out
 
     def _exchanges_heartbeats(self, members: Members, partner: NodeKey) -> bool:
-        """True between an unmetered client and its peer. If either forgot the other, the heartbeats would reveal it."""
+        """Whether this node is unmetered and one of the two is a client. Heartbeats then reveal a forgotten node."""
         are_peers = members.rings.is_peer(self._own) and members.rings.is_peer(partner)
         return not are_peers and self._own not in members.metered
 
@@ -95,22 +95,22 @@ class RepairRounds:
         self, members: Members, offline: frozenset[NodeKey], hidden: frozenset[NodeKey], now: float
     ) -> NodeKey | None:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
-        candidates = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
-        tries_hidden = bool(hidden) and (not candidates or self._random.random() < HIDDEN_FRACTION)
+        neighbours = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
+        tries_hidden = bool(hidden) and (not neighbours or self._random.random() < HIDDEN_FRACTION)
         offline_to_try = offline if tries_hidden else offline - hidden
         offline_peers = [key for key in sorted(offline_to_try) if self._is_peer(key)]
         online = max(1, len(members) - len(offline))
         offline_probability = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / online)
-        tries_offline = bool(offline_peers) and (not candidates or self._random.random() < offline_probability)
-        if tries_offline:
-            candidates = offline_peers
+        tries_offline = bool(offline_peers) and (not neighbours or self._random.random() < offline_probability)
         if self._own in members and not members.rings.is_peer(self._own):
-            is_idle = not tries_offline and now > self._started_at + self._interval / 2
+            is_idle = not tries_offline and now > self._intact_since + self._interval / 2
         else:
             is_idle = not offline_to_try and now > self.changed_at + IDLE_FACTOR * self._interval
-        if not candidates or (is_idle and self._random.random() * IDLE_FACTOR >= 1):
+        candidates = offline_peers if tries_offline else neighbours
+        if not candidates:
             return None
-        return self._random.choice(candidates)
+        skips_round = is_idle and self._random.random() * IDLE_FACTOR >= 1
+        return None if skips_round else self._random.choice(candidates)
 
     def _is_peer(self, key: NodeKey) -> bool:
         member = self._store.roster.members.get(key)

@@ -8,8 +8,9 @@
 
 Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction. All other
 admin documents, such as settings, share the format and the map of evictions (`smeg/documents/removes.py`). Their `node`
-is a *derived key*: a hash that is no node's key. A `Remove` is a leave or any admin document, and a *statement* is a
-record or a `Remove`.
+is a *derived key*: a hash that is no node's key. So `Remove`, the name of that wire format, means a leave or any admin
+document, and a *statement* is a record or a `Remove`. A node's next eviction replaces the last, so admins also sign a
+*permanent copy* of an eviction. It is stored under a derived key, and its `subject` is the evicted node.
 
 Merging takes the newest document for each key, by the total `order` of its type. So merging is commutative, associative
 and idempotent: replicas that have received the same documents are equal, in whatever order they received them.
@@ -68,7 +69,7 @@ class Replica:
         self.leaves: Map[NodeKey, Leave] = Map()
         self.admin_documents: Map[NodeKey, AdminDocument] = Map()
         self.admin_changes: Map[NodeKey, AdminChange] = Map()
-        """A subset of `admin_documents`."""
+        """The newest appointment or removal of an admin that `add_remove` has stored under each key."""
         self.annexes = AnnexTable()
         self.fallbacks: Map[NodeKey, AdminDocument] = Map()
         """Documents that another admin has replaced, or whose admin was removed. They may become valid again when an

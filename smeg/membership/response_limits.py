@@ -30,9 +30,8 @@ class ResponseLimits:
 
     def __init__(self, on_refusal: Callable[[], None]) -> None:
         self._on_refusal = on_refusal
-        self._repairs = TokenBuckets(
-            REPAIR_RATE, REPAIR_BURST, TokenBucket(TOTAL_REPAIR_RATE, TOTAL_REPAIR_BURST), MAX_REQUESTERS
-        )
+        total_repairs = TokenBucket(TOTAL_REPAIR_RATE, TOTAL_REPAIR_BURST)
+        self._repairs = TokenBuckets(REPAIR_RATE, REPAIR_BURST, total_repairs, MAX_REQUESTERS)
         self._bytes = TokenBuckets(RESPONSE_RATE, RESPONSE_BURST, None, MAX_REQUESTERS)
         self._total_bytes = TokenBucket(TOTAL_RESPONSE_RATE, TOTAL_RESPONSE_BURST)
 

@@ -20,9 +20,8 @@ from smeg.documents.token_summary import TokenSummary
 
 class RetiredTokens:
     def __init__(self, documents: Iterable[AdminDocument] = ()) -> None:
-        self._lists = {
-            (each.by[:PREFIX_BYTES], each.period): each for each in documents if isinstance(each, ExpiredTokens)
-        }
+        lists = (each for each in documents if isinstance(each, ExpiredTokens))
+        self._lists = {(each.by[:PREFIX_BYTES], each.period): each for each in lists}
 
     def list_for(self, token: TokenSummary) -> ExpiredTokens | None:
         """The `ExpiredTokens` that covers a token's issuer and deadline, if any."""

@@ -20,7 +20,6 @@ from math import inf
 from immutables import Map
 
 from smeg.documents.addresses import overlay_address
-from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.removes import Action, AdminDocument
@@ -79,7 +78,8 @@ class Roster:
         self._evicted_or_orphaned: Map[NodeKey, None] = Map()
         """Used as a persistent set."""
         self._invite_uses: Map[bytes, int] = Map()
-        """By hash of the invitation: the number of its users that are neither evicted nor orphaned."""
+        """By hash of the invitation: the number of its users that are neither evicted nor orphaned. A node that an
+        admin has renewed still counts as a user (`joined_with`), but is never quarantined: its `invite` is None."""
         self._key_claims: Map[bytes, tuple[NodeKey, ...]] = Map()
         """By WireGuard or CURVE key: the nodes whose certificates name it."""
 
@@ -144,10 +144,8 @@ class Roster:
         )
 
     def _is_over_use_limit(self, invite: bytes | None) -> bool:
-        if invite is None:
-            return False
-        certificate = self._chain.issuer(invite)
-        return isinstance(certificate, InviteCertificate) and self._invite_uses.get(invite, 0) > certificate.uses
+        certificate = self._chain.invitation(invite)
+        return certificate is not None and self._invite_uses.get(certificate.document.hash, 0) > certificate.uses
 
     def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
         """Recompute the verdicts of nodes whose documents have changed, and the verdicts that depend on them."""
@@ -239,7 +237,7 @@ class Roster:
         before = self.forgotten
         for node, verdict in verdicts.items():
             if verdict is Verdict.FORGOTTEN:
-                self.forgotten = self.forgotten.set(node, self._member(node))
+                self.forgotten = self.forgotten.set(node, self._track_member(node))
             elif node in self.forgotten:
                 self.forgotten = self.forgotten.delete(node)
         if self.forgotten is not before:
@@ -247,18 +245,20 @@ class Roster:
 
     def _updated_table(self, table: Members, verdicts: dict[NodeKey, Verdict], wanted: Verdict) -> Members:
         """The table of the nodes with the `wanted` verdict. It is the same object if nothing has changed."""
-        entries = {node: self._member(node) if verdict is wanted else None for node, verdict in verdicts.items()}
+        entries = {node: self._track_member(node) if verdicts[node] is wanted else None for node in verdicts}
         changed = {node: member for node, member in entries.items() if member is not table.get(node)}
         return table.change(changed) if changed else table
 
-    def _member(self, node: NodeKey) -> Member:
+    def _track_member(self, node: NodeKey) -> Member:
+        """Reuse the entry of a node, or build a new one and schedule its expiry."""
         record = self._replica.records[node]
         existing = self.members.get(node) or self.quarantined.get(node)
         if existing is not None and existing.record is record:
             return existing
         certified = self._chain.credentials[record.credential]
         self._next_expiry = min(self._next_expiry, certified.expires)
-        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
+        address_rehashes = record.collision
+        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, address_rehashes))
 
     def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""

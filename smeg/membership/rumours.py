@@ -1,6 +1,7 @@
 """Spreads documents by rumour mongering: a document that is new to this node is forwarded once to its neighbours.
 
 Known documents are not forwarded, so each rumour dies out. Anti-entropy (`repair.py`) recovers missed ones.
+*Statements* are all documents but certificates, including *annexes*: the labelled data that a node signs.
 
 Peers get rumours at once, because they forward them. A peer's clients get them in batches, at an interval that grows
 with the number of clients. After an idle period, the first rumour reaches the clients at once, too.
@@ -86,9 +87,10 @@ class ClientRumours(Rumours):
         """How many clients got the last rumour."""
         self._sent_digest: bytes | None = None
         self.lagging_digest: bytes | None = None
-        """While a batch is queued: the replica digest of a client that has received all earlier batches."""
+        """While a batch is queued: the digest of a client that has all earlier ones, and so needs no anti-entropy."""
 
     def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
+        # If the last batch had no receivers, `pause` does not apply: a first client should not have to wait.
         pause = max(pause, PAUSE_PER_CLIENT * self._clients) if self._clients else 0.0
         super().add(changes, sender, now, pause)
         if pause > RUMOUR_WINDOW:

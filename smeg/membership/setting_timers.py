@@ -22,11 +22,11 @@ from smeg.schedule import Schedule
 
 
 class _ChangeTimes(Struct):
-    at: int
-    until: int
-    """When the change was signed, and the trial's deadline (0 if it is no trial), in seconds since 1970."""
+    """`signed_at` and the `deadline`, which only a trial has, are in seconds since 1970. `arrived` is monotonic."""
+
+    signed_at: int
+    deadline: int | None
     arrived: float
-    """In monotonic seconds."""
     has_timed_out: bool = False
 
 
@@ -42,22 +42,23 @@ class SettingTimers:
     def poll(self, documents: Mapping[NodeKey, AdminDocument], mesh_size: int, schedule: Schedule) -> SettingsClock:
         """Update the timers and return their state. The first call must have the documents from disk."""
         wall = self._wall()
-        error = self._clocks.error(wall, schedule.now, mesh_size - 1)
+        offset = self._clocks.offset(wall, schedule.now, mesh_size - 1)
         if documents is not self._documents:
             self._track_changes(documents, wall, schedule.now)
         for each in self._changes.values():
-            if each.until and not each.has_timed_out:
+            if each.deadline is not None and not each.has_timed_out:
                 # Use the earliest plausible time, so that a fast clock does not end a trial at once.
-                deadline = schedule.now + each.until - (wall - error.upper_bound)
-                each.has_timed_out = schedule.is_due(min(deadline, each.arrived + each.until - each.at))
-        max_timestamp = wall - error.estimate + TOLERATED_SKEW
+                by_clock = schedule.now + each.deadline - (wall - offset.upper_bound)
+                by_duration = each.arrived + each.deadline - each.signed_at
+                each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
+        changes, max_timestamp = self._changes.items(), wall - offset.estimate + TOLERATED_SKEW
+        max_on_arrival = {key: max_timestamp - (schedule.now - each.arrived) for key, each in changes}
+        has_competing_changes = len(self._changes) > 1
         return SettingsClock(
-            frozenset(key for key, each in self._changes.items() if each.has_timed_out),
-            frozenset(
-                key for key, each in self._changes.items() if each.at > max_timestamp - (schedule.now - each.arrived)
-            ),
-            error.is_checked and len(self._changes) > 1,
-            error.estimate,
+            expired_trials=frozenset(key for key, each in changes if each.has_timed_out),
+            in_future=frozenset(key for key, each in changes if each.signed_at > max_on_arrival[key]),
+            is_checked=offset.is_checked and has_competing_changes,
+            ahead=offset.estimate,
         )
 
     def _track_changes(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
@@ -65,7 +66,7 @@ class SettingTimers:
         self._documents, self._changes = documents, {}
         for name in LAST_WRITER_WINS:
             for id_, version in merged_state_of(name, documents.values()).changes.items():
-                at, until = version.change.at, summary(version.setting).until
+                at, deadline = version.change.at, summary(version.setting).until or None
                 # A stored trial dated in the future counts as over. It would otherwise begin anew at each restart.
-                has_timed_out = is_from_disk and bool(until) and at > wall
-                self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, until, now, has_timed_out)
+                has_timed_out = is_from_disk and deadline is not None and at > wall
+                self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, deadline, now, has_timed_out)

@@ -1,4 +1,8 @@
-"""Builds snapshots of a mesh's members, settings and digest for this node's other actors, whenever they change."""
+"""Builds snapshots of a mesh's members, settings and digest for this node's other actors, whenever they change.
+
+The *facts* are all state that follows from the signed documents, including *annexes*, the data that nodes publish
+beside their records. The *loss* says which documents the database has lost. `MembersChanged` explains its own fields.
+"""
 
 from __future__ import annotations
 
@@ -58,28 +62,29 @@ class SnapshotPublisher:
         """As last announced, including the hidden members."""
         self._announced_inputs: tuple[object, ...] | None = None
         """The inputs from which the last `MembersChanged` was built."""
-        self._last = m.FactsChanged(
-            store.mesh,
-            MeshFacts.without_documents(store.mesh),
-            m.AuthorityChanged(store.mesh, {}, ()),
-            m.MembersChanged(store.mesh, self.members),
-        )
+        no_authority = m.AuthorityChanged(self._mesh, issuers={}, admins=())
+        no_members = m.MembersChanged(self._mesh, self.members)
+        self._last = m.FactsChanged(self._mesh, MeshFacts.without_documents(self._mesh), no_authority, no_members)
 
     def announce(self, schedule: Schedule) -> list[Message]:
-        out = [*self._announce_facts(schedule), *self._announce_digest(), *self.replies]
+        out = self._announce_facts(schedule)
+        digest = self.lagging_digest or self._store.replica.digest.of()
+        if digest != EMPTY:
+            out.append(m.DigestChanged(self._mesh, digest))
+        out += self.replies
         self.replies.clear()
         return out
 
     def _announce_facts(self, schedule: Schedule) -> list[Message]:
-        """`MembersChanged` and `FactsChanged` (all state derived from the documents), each only if it has changed."""
+        """`MembersChanged` and `FactsChanged`, each only if it has changed. Unchanged parts keep their identity."""
         last, wall, annexes = self._last, self._wall(), self._store.replica.annexes
         settings = self._poll_settings(schedule)
         authority = self._authority(settings)
         members = self._poll_members()
         are_members_new = members is not last.members
         out: list[Message] = [members] if are_members_new else []
-        has_changed = are_members_new or authority is not last.authority or annexes is not last.facts.annexes
-        if has_changed or not last.facts.is_valid_at(wall):
+        are_documents_new = authority is not last.authority or annexes is not last.facts.annexes
+        if are_members_new or are_documents_new or not last.facts.is_valid_at(wall):
             facts = replace(last.facts, settings=settings, members=members.members, annexes=annexes, wall=wall)
             self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if are_members_new else ())
             out.append(self._last)
@@ -89,7 +94,6 @@ class SnapshotPublisher:
         return out
 
     def _poll_settings(self, schedule: Schedule) -> SettingsInForce:
-        """The current settings. As in `_authority` and `_poll_members`, an unchanged object is reused."""
         documents, last = self._store.replica.admin_documents, self._last.facts.settings
         clock = self._setting_timers.poll(documents, len(self.members), schedule)
         is_same = documents is last.documents and (clock, self._recovery.loss) == (last.clock, last.loss)
@@ -110,7 +114,8 @@ class SnapshotPublisher:
         return self._store.chain.issuers is not issuers or self._store.replica.admin_documents is not documents
 
     def certain_members(self) -> Members:
-        """The members, except those whose eviction is lost or may still be in transit during the initial sync."""
+        """The members that are safe to announce. Nodes are left out if the database has lost their evictions. While a
+        state transfer may still bring evictions, only this node and the senders are added to the announced ones."""
         members, announced = self._recovery.without_evicted(self._store.roster.members), self.members
         if not self._transfer.may_lack_removals:
             return members
@@ -120,15 +125,8 @@ class SnapshotPublisher:
 
     def _poll_members(self) -> m.MembersChanged:
         roster, transfer = self._store.roster, self._transfer
-        inputs = (
-            roster.version,
-            transfer.initial_sync,
-            transfer.may_lack_removals,
-            transfer.numbers is None,
-            self.hidden,
-            self.is_collected,
-            self._recovery.loss,
-        )
+        sync_state = transfer.initial_sync, transfer.may_lack_removals, transfer.numbers is None
+        inputs = roster.version, sync_state, self.hidden, self.is_collected, self._recovery.loss
         if inputs == self._announced_inputs:
             return self._last.members
         self._announced_inputs = inputs
@@ -149,7 +147,3 @@ class SnapshotPublisher:
         )
         self.members = members
         return snapshot
-
-    def _announce_digest(self) -> list[Message]:
-        digest = self.lagging_digest or self._store.replica.digest.of()
-        return [m.DigestChanged(self._mesh, digest)] if digest != EMPTY else []

@@ -5,7 +5,7 @@ arrives, and an IPv4 address seems to be free. So the sender puts the current me
 (`PartHeader`). The receiver uses these members at once, and holds all others back until it has everything.
 
 Releases 0.1 to 1.2 do not number the parts, and send removals after all records. From their state only the sender
-itself is used at once, and the other members after the removals.
+itself is used at once, and the other members after the removals. *Annexes* are data that nodes sign beside a record.
 """
 
 from __future__ import annotations
@@ -73,8 +73,8 @@ def read_taken_numbers(items: list[bytes]) -> frozenset[int]:
 
 
 class _Transfer(Struct):
-    state: bytes | None
-    """None if the sender is of an earlier release."""
+    digest: bytes | None
+    """Of the sender's replica. None if the sender does not number its parts."""
     received: set[int] = field(default_factory=set)
     """The indexes of the parts."""
     early: list[bytes] = field(default_factory=list)
@@ -89,7 +89,7 @@ class StateTransfer:
         self._store = store
         self.initial_sync = InitialSync.COMPLETE
         self.may_lack_removals = False
-        """Whether the roster may have members whose removals are still to come."""
+        """Whether `store.roster`, the table of members, may have some whose removals are still to come."""
         self.numbers: frozenset[int] | None = None
         """The taken host numbers that a sender has listed; None once the state is complete."""
         self._transfers: dict[bytes, _Transfer] = {}
@@ -108,16 +108,13 @@ class StateTransfer:
             return payloads
         member_parts = 0 if self.may_lack_removals else len(of_members)
         total = 0 if self.initial_sync.is_awaited else len(payloads)
-        state = store.replica.digest.of()
-        parts = [PartHeader(state, at, member_parts, total).with_documents(each) for at, each in enumerate(payloads)]
+        digest = store.replica.digest.of()
+        parts = [PartHeader(digest, at, member_parts, total).with_documents(each) for at, each in enumerate(payloads)]
         return [*self.taken_numbers(requester), *parts] if len(parts) > 1 else parts
 
     def taken_numbers(self, requester: Member) -> list[bytes]:
         """The payload with the taken host numbers, so that the requester can choose its own before the annexes arrive.
-        Empty if the requester already had a number: it must wait for that annex.
-
-        A sender that is too busy for the state sends only this list, so that the requester keeps waiting.
-        """
+        Empty if it already had one: it must wait for that annex. A busy sender sends only this, to keep it waiting."""
         if self.initial_sync is not InitialSync.COMPLETE or requester.record.protocol < Since.STATE_PARTS:
             return []
         published = ipv4.published_numbers(self._store.replica.annexes)
@@ -155,7 +152,7 @@ class StateTransfer:
     def pop_early(self, sender: bytes, part: PartHeader) -> list[bytes]:
         """Take the buffered documents of later parts, which may depend on this part."""
         transfer = self._transfers.get(sender)
-        if transfer is None or part.index > max(transfer.received):
+        if transfer is None or part.index > max(transfer.received, default=0):
             return []
         early, transfer.early = transfer.early, []
         return early
@@ -164,7 +161,7 @@ class StateTransfer:
         """Record a received part, and buffer those of its documents that are `waiting` for an earlier part."""
         if self.initial_sync is InitialSync.COMPLETE:
             return
-        transfer = self._transfer_for(sender, part, now)
+        transfer = self._open_transfer(sender, part, now)
         transfer.received.add(part.index)
         transfer.early += waiting[: _MAX_OUT_OF_ORDER - len(transfer.early)]
         if len(transfer.received) == part.total:
@@ -175,27 +172,29 @@ class StateTransfer:
         request to the sender: its response is queued behind the state, and so marks the end."""
         if self.initial_sync is InitialSync.COMPLETE:
             return False
-        transfer = self._transfer_for(sender, None, now)
-        transfer.received.add(len(transfer.received))
+        is_first_payload = not self._sends_unnumbered(sender)
+        self._open_transfer(sender, None, now)
         if size < _FULL_PAYLOAD_BYTES:
             self.mark_complete()
             return False
         if has_annexes:  # These releases send annexes after all removals.
             self.may_lack_removals = False
-        return len(transfer.received) == 1  # One request is enough.
+        return is_first_payload
 
     def add_other_message(self, sender: bytes) -> None:
         """End an unnumbered transfer: the state is queued all at once, so any other message follows its end."""
-        transfer = self._transfers.get(sender)
-        if transfer is not None and transfer.state is None:
+        if self._sends_unnumbered(sender):
             self.mark_complete()
 
-    def _transfer_for(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
+    def _sends_unnumbered(self, sender: bytes) -> bool:
+        return sender in self._transfers and self._transfers[sender].digest is None
+
+    def _open_transfer(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
         self.may_lack_removals |= self.may_contain_former_members(part)
         self._note_progress(now)
-        state = part.state if part is not None else None
-        if sender not in self._transfers or self._transfers[sender].state != state:
-            self._transfers[sender] = _Transfer(state)
+        digest = part.state if part is not None else None
+        if sender not in self._transfers or self._transfers[sender].digest != digest:
+            self._transfers[sender] = _Transfer(digest)
         return self._transfers[sender]
 
     def _note_progress(self, now: float) -> None:

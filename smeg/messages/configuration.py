@@ -41,13 +41,15 @@ class ResolvedAvoided(Struct, frozen=True):
 
 
 class SelfConfigured(Struct, frozen=True):
-    """The reloaded settings for this node's own record."""
+    """The reloaded settings that this node announces to the other members of a mesh."""
 
     mesh: str
     settings: MeshSettings
 
 
 class InterfaceConfigured(Struct, frozen=True):
+    """The reloaded settings of a WireGuard interface. `hooks` are the user's commands for when it goes up or down."""
+
     mesh: str
     mtu: int
     keepalive: int

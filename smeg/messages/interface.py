@@ -13,12 +13,13 @@ from smeg.model.tunnels.interface import InterfaceState, PeerStats
 
 
 class DevicesServed(Struct, frozen=True):
-    """The devices (plain WireGuard clients, such as phones) that have this node as their primary or backup peer."""
+    """The devices (plain WireGuard `clients`, such as phones) that have this node as their primary or backup peer."""
 
     mesh: str
     clients: tuple[Device, ...]
     standby: Mapping[bytes, int] = field(default_factory=dict)
-    """The devices that their other peer serves now: WireGuard key → the failover epoch of that peer."""
+    """The devices that their other peer serves now: WireGuard key → that peer's *epoch*, a counter that a peer raises
+    to take over a device."""
 
 
 class DevicesSeen(Struct, frozen=True):
@@ -76,7 +77,7 @@ class InterfaceFailed(Struct, frozen=True):
 
 
 class EndpointsWorked(Struct, frozen=True):
-    """Fallback endpoints at which WireGuard got a handshake, the latest first. The Store saves them for restarts."""
+    """Fallback endpoints at which WireGuard got a handshake, the latest first. They are saved for restarts."""
 
     mesh: str
     endpoints: tuple[Endpoint, ...]

@@ -30,7 +30,7 @@ class MembersChanged(Struct, frozen=True):
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
     initial_sync: InitialSync = InitialSync.COMPLETE
-    """Whether this node has received all documents of the mesh. Until then, members and annexes may be missing."""
+    """Whether this node has received all documents of the mesh. Until then, members and their data may be missing."""
     taken_numbers: frozenset[int] | None = None
     """During the initial sync: the host parts of all other nodes' IPv4 addresses, if a member has listed them."""
     all_members: Members | None = None
@@ -45,7 +45,7 @@ class MembersChanged(Struct, frozen=True):
 
 
 class AuthorityChanged(Struct, frozen=True):
-    """The certificates of a mesh. Sent as a part of `FactsChanged`, and renewed whenever an admin signs a document."""
+    """The certificates of a mesh. Sent as a part of `FactsChanged`, and rebuilt whenever an admin signs a document."""
 
     mesh: str
     issuers: Mapping[bytes, AdminCertificate | InviteCertificate]
@@ -81,12 +81,12 @@ class FactsChanged(Struct, frozen=True):
 
 
 class RecordUpkeep(Struct, frozen=True):
-    """New `lease_end` (an ephemeral member's expiry) and `tally` (token use counts) for this node's record."""
+    """Sign this node's record again, with this expiry of an ephemeral member (`lease_end`) and this `tally`."""
 
     mesh: str
     lease_end: int
     tally: bytes | None
-    """The packed counts of token uses. None leaves the field unchanged."""
+    """The packed counts of token uses. Empty withdraws them, and None leaves them unchanged."""
 
 
 class RulesEnforced(Struct, frozen=True):
@@ -136,7 +136,7 @@ class DocumentsLearned(Struct, frozen=True):
 
 
 class DocumentsLost(Struct, frozen=True):
-    """The Store may have lost documents, as after its restart. The reply is a `DocumentsLearned` with all of them."""
+    """The database actor may have lost documents, as after its restart. The reply is a `DocumentsLearned` with all."""
 
     mesh: str
 

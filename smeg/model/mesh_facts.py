@@ -43,7 +43,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     members: Members
     """Without the ephemeral members that this node considers dead."""
     annexes: Annexes
-    """This includes the annexes of nodes that are not members now."""
+    """The labelled data that nodes sign, such as their IPv4 addresses and devices. Former members' is included."""
     wall: int
     """The time by which expiries are judged, in seconds since 1970."""
     _number_cache: _HostNumberCache = field(default_factory=_HostNumberCache)
@@ -67,7 +67,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def numbers(self) -> HostNumbers:
-        """The host numbers (offsets in `network`) that nodes have published."""
+        """The host numbers (offsets in `network`) that nodes have published. Those in `kept` have lost no conflict."""
         numbers = self._number_cache.numbers = self._number_cache.numbers.after(self.members, self.annexes)
         return numbers
 
