@@ -53,7 +53,7 @@ def test_a_dial_back_finds_that_udp_does_not_work(key: bytes, monkeypatch: pytes
         member = members_with(key)[OTHERS[0]]
         member = replace(member, record=replace(member.record, gossip=proven.endpoints))
         request = m.DialBack(MESH.id, member, 1, "127.0.0.1", secret("dial-back"))
-        with closing(dial_back.start_attempt(secret("own"), request, lambda *_: (), 0.0)) as attempt:
+        with closing(dial_back.DialBackAttempt(secret("own"), request, lambda *_: (), 0.0)) as attempt:
             assert attempt.poll(0.0) is None
             assert not attempt.poll(dial_back.MAX_TIMEOUT).found.udp
 

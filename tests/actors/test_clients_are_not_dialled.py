@@ -76,7 +76,7 @@ def dial_back_to(node: Node, port: int, monkeypatch: pytest.MonkeyPatch) -> clos
     monkeypatch.setattr(dial_back, "proven_endpoints", lambda _, found, __: ProvenEndpoints(tuple(found), True, True))
     member = members(HOME, {node: (Endpoint(HOST, port),)}).members[node.key]
     request = m.DialBack(HOME.id, member, 1, HOST, secret("dial-back"))
-    return closing(dial_back.start_attempt(OBSERVER.curve, request, lambda *_: (), 0.0))
+    return closing(dial_back.DialBackAttempt(OBSERVER.curve, request, lambda *_: (), 0.0))
 
 
 def test_a_test_of_a_client_ends_at_once_and_says_nothing_about_its_ports(listener: socket.socket, monkeypatch) -> None:

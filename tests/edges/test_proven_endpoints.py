@@ -10,12 +10,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.proven_endpoints import LocalNetwork, proven_endpoints
+from smeg.edges.gossip.proven_endpoints import UnderlayView, proven_endpoints
 from smeg.edges.system.interfaces import LocalNetworks
 from tests.helpers.builders import QUICK
 
 OWN, NEIGHBOUR, IN_MESH = "192.168.1.2", "192.168.1.3", "fd62:9d3f:20f1:4d0::1"
-AROUND = LocalNetwork(
+AROUND = UnderlayView(
     LocalNetworks(frozenset({OWN}), (ip_network("192.168.1.0/24"),)),
     lambda place: ":" not in place.host,
     lambda host: host == IN_MESH,

@@ -14,12 +14,13 @@ import os
 import secrets
 import select
 import socket
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from ipaddress import ip_address
 
 import dns.exception
-import dns.message
 import dns.rcode
+from dns.message import Message, from_wire
 from msgspec import Struct, field
 
 from smeg.edges.dns.nameservers import PORT, Server
@@ -51,20 +52,25 @@ OnAnswer = Callable[[bytes | None], None]
 """Receives the response, whose id differs from the query's, or None if no server responded."""
 
 
-class _Lookup(Struct, eq=False):
-    query: dns.message.Message
+class _Request(Struct, frozen=True):
+    query: Message
     raw: bytes
     tcp: bool
     done: OnAnswer
-    untried: list[Server]
-    started_at: float
-    interface: str = ""
-    """If set, sockets are bound to this interface."""
+
+
+class _Destination(Struct, frozen=True):
+    server: Server
+    interface: str | None = None
     mark: int = 0
-    links: Mapping[Server, str | None] = {}
-    """The interface that leads to each server, unless the query goes to an exit node."""
-    on_link: Collection[Server] = ()
-    """Servers on this host or its links, for which `interface` is ignored."""
+    prefers_routing: bool = False
+    """Whether the socket is bound to `interface` only if routing would choose another one."""
+
+
+class _Lookup(Struct, eq=False):
+    request: _Request
+    untried: list[_Destination]
+    started_at: float
     deadline: float = 0.0
     attempts: list[_Attempt] = field(default_factory=list)
     failure: bytes | None = None
@@ -101,31 +107,24 @@ class DnsForwarder:
     def pending(self) -> int:
         return len(self._lookups)
 
-    def ask(
-        self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float, exit_interface: str = ""
-    ) -> None:
+    def ask(self, query: Message, raw: bytes, tcp: bool, done: OnAnswer, now: float, exit_interface: str = "") -> None:
         """Forward a query (`raw` is its wire form) to the default servers or, with `exit_interface`, only to the exit
         node behind it. `done` is called once, possibly before this returns."""
-        servers, mark = (_EXIT_SERVERS, EXIT_MARK) if exit_interface else (self._resolvers()[:MAX_RESOLVERS], 0)
-        self._begin(_Lookup(query, raw, tcp, done, self._demoted_last(servers, now), now, exit_interface, mark))
+        if exit_interface:
+            destinations = [_Destination(server, exit_interface, EXIT_MARK) for server in _EXIT_SERVERS]
+        else:
+            destinations = [_Destination(server) for server in self._resolvers()[:MAX_RESOLVERS]]
+        self._begin(_Request(query, raw, tcp, done), destinations, now)
 
     def ask_by_links(
-        self,
-        links: Mapping[Server, str | None],
-        query: dns.message.Message,
-        raw: bytes,
-        tcp: bool,
-        done: OnAnswer,
-        now: float,
+        self, links: Mapping[Server, str | None], query: Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
     ) -> None:
         """Forward a query to the servers in `links`, each through its interface if it has one."""
-        ordered = self._demoted_last(list(links)[:MAX_RESOLVERS], now)
-        self._begin(_Lookup(query, raw, tcp, done, ordered, now, links=links))
+        destinations = [_Destination(server, interface, prefers_routing=True) for server, interface in links.items()]
+        self._begin(_Request(query, raw, tcp, done), destinations[:MAX_RESOLVERS], now)
 
-    def ask_server(
-        self, server: Server, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
-    ) -> None:
-        self._begin(_Lookup(query, raw, tcp, done, [server], now))
+    def ask_server(self, server: Server, query: Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
+        self._begin(_Request(query, raw, tcp, done), [_Destination(server)], now)
 
     def ask_split_dns(
         self, route: ToSplitDns, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float
@@ -138,16 +137,7 @@ class DnsForwarder:
                     self.split_dns_health.query_unanswered(route, server, now)
             done(route.rewrite_answer(response, tcp))
 
-        self._ask_split_dns_servers(route, route.domain.servers, raw, tcp, finish, now)
-
-    def _ask_split_dns_servers(
-        self, route: ToSplitDns, servers: Sequence[DnsServer], raw: bytes, tcp: bool, done: OnAnswer, now: float
-    ) -> None:
-        ordered = self._demoted_last([address for each in servers for address in _addresses(route, each)], now)
-        on_link = [address for each in servers if route.mesh.is_local(each.host) for address in _addresses(route, each)]
-        interface = route.mesh.interface
-        # The fwmark keeps the query from being routed to an exit node.
-        self._begin(_Lookup(route.query, raw, tcp, done, ordered, now, interface, DIRECT_MARK, on_link=on_link))
+        self._begin(_Request(route.query, raw, tcp, finish), _split_dns_destinations(route, route.domain.servers), now)
 
     def _probe_split_dns_server(self, suspect: Suspect, now: float) -> None:
         """Health-check a server that has left a query unanswered."""
@@ -157,20 +147,20 @@ class DnsForwarder:
             has_failed = response is None and self._is_unresponsive(probe, suspect.server)
             self.split_dns_health.record_probe(suspect, has_failed)
 
-        self._ask_split_dns_servers(probe, [suspect.server], probe.query.to_wire(), tcp=False, done=record, now=now)
+        request = _Request(probe.query, probe.query.to_wire(), tcp=False, done=record)
+        self._begin(request, _split_dns_destinations(probe, [suspect.server]), now)
 
     def _is_unresponsive(self, route: ToSplitDns, server: DnsServer) -> bool:
         """Whether all addresses of the server are demoted. False if it has none."""
         addresses = _addresses(route, server)
         return bool(addresses) and all(each in self._demoted_until for each in addresses)
 
-    def _demoted_last(self, servers: Sequence[Server], now: float) -> list[Server]:
-        return sorted(servers, key=lambda server: self._demoted_until.get(server, now) > now)
-
-    def _begin(self, lookup: _Lookup) -> None:
-        self._demoted_until = {each: until for each, until in self._demoted_until.items() if until > lookup.started_at}
+    def _begin(self, request: _Request, destinations: Iterable[_Destination], now: float) -> None:
+        self._demoted_until = {server: until for server, until in self._demoted_until.items() if until > now}
+        demoted_last = sorted(destinations, key=lambda each: each.server in self._demoted_until)
+        lookup = _Lookup(request, demoted_last, started_at=now)
         self._lookups.add(lookup)
-        self._ask_next(lookup, lookup.started_at)
+        self._ask_next(lookup, now)
 
     def receive(self, now: float) -> None:
         """Send and read as much as is possible now."""
@@ -208,11 +198,9 @@ class DnsForwarder:
     def _ask_next(self, lookup: _Lookup, now: float) -> None:
         """Try the next server to which a query can be sent. Finishes the lookup if no attempt is left running."""
         while lookup.untried:
-            try:
+            with suppress(OSError):
                 self._start_attempt(lookup, lookup.untried.pop(0))
-            except OSError:
-                continue
-            break
+                break
         if len(lookup.attempts) > MAX_ATTEMPTS:
             self._close(lookup.attempts[0])
         lookup.deadline = now + FAILOVER_DELAY
@@ -221,32 +209,34 @@ class DnsForwarder:
         if not lookup.attempts:
             self._finish(lookup, lookup.failure)
 
-    def _start_attempt(self, lookup: _Lookup, server: Server) -> None:
+    def _start_attempt(self, lookup: _Lookup, destination: _Destination) -> None:
         """Raises `OSError`."""
-        kind = socket.SOCK_STREAM if lookup.tcp else socket.SOCK_DGRAM
-        (family, *_, address), *_ = socket.getaddrinfo(*server, type=kind, flags=socket.AI_NUMERICHOST)
+        tcp = lookup.request.tcp
+        kind = socket.SOCK_STREAM if tcp else socket.SOCK_DGRAM
+        family, *_, address = socket.getaddrinfo(*destination.server, type=kind, flags=socket.AI_NUMERICHOST)[0]
         sock = socket.socket(family, kind | socket.SOCK_NONBLOCK)
         query_id = secrets.token_bytes(2)
-        message = query_id + lookup.raw[2:]
+        message = query_id + lookup.request.raw[2:]
         try:
-            _set_egress(sock, lookup, server)
+            _set_egress(sock, destination)
             sock.connect(address)
-            if not lookup.tcp:
+            if not tcp:
                 sock.send(message)
         except OSError as error:
-            if not (lookup.tcp and isinstance(error, BlockingIOError)):
+            is_connecting = tcp and isinstance(error, BlockingIOError)
+            if not is_connecting:
                 sock.close()
                 raise
-        attempt = _Attempt(lookup, server, sock, query_id, len(message).to_bytes(2) + message if lookup.tcp else b"")
+        unsent = len(message).to_bytes(2) + message if tcp else b""
+        attempt = self._attempts[sock.fileno()] = _Attempt(lookup, destination.server, sock, query_id, unsent)
         lookup.attempts.append(attempt)
-        self._attempts[sock.fileno()] = attempt
-        self._epoll.register(sock, select.EPOLLOUT if lookup.tcp else select.EPOLLIN)
+        self._epoll.register(sock, select.EPOLLOUT if tcp else select.EPOLLIN)
 
     def _exchange(self, attempt: _Attempt) -> bytes:
         """Advance the attempt's I/O, and return the next message. Raises `BlockingIOError` while it is incomplete, and
         another `OSError` on failure."""
         sock = attempt.socket
-        if not attempt.lookup.tcp:
+        if not attempt.lookup.request.tcp:
             return sock.recv(_MAX_MESSAGE)
         if attempt.unsent:
             attempt.unsent = attempt.unsent[sock.send(attempt.unsent) :]
@@ -263,10 +253,10 @@ class DnsForwarder:
 
     def _handle_response(self, attempt: _Attempt, response: bytes, now: float) -> None:
         lookup = attempt.lookup
-        rcode = _matching_rcode(lookup.query, response) if response[:2] == attempt.id else None
+        rcode = _matching_rcode(lookup.request.query, response) if response[:2] == attempt.id else None
         if rcode is None:
             # Over UDP, ignore a mismatch: it may be spoofed, and the real response may still arrive.
-            if lookup.tcp:
+            if lookup.request.tcp:
                 self._abandon_attempt(attempt, now)
             return
         self._demoted_until.pop(attempt.server, None)
@@ -287,7 +277,7 @@ class DnsForwarder:
         for attempt in list(lookup.attempts):
             self._close(attempt)
         self._lookups.remove(lookup)
-        lookup.done(response)
+        lookup.request.done(response)
 
     def _close(self, attempt: _Attempt) -> None:
         attempt.lookup.attempts.remove(attempt)
@@ -297,21 +287,27 @@ class DnsForwarder:
         attempt.socket.close()
 
 
-def _set_egress(sock: socket.socket, lookup: _Lookup, server: Server) -> None:
-    """Set the interface and fwmark for a query to `server`. Raises `OSError`."""
-    if lookup.interface and server not in lookup.on_link:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, lookup.interface.encode())
-    if lookup.mark:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, lookup.mark)
-    if (link := lookup.links.get(server)) is not None and _needs_binding(server, link):
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(link))
+def _set_egress(sock: socket.socket, destination: _Destination) -> None:
+    """Set the interface and fwmark. Raises `OSError`."""
+    if destination.interface and _needs_binding(destination):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(destination.interface))
+    if destination.mark:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, destination.mark)
 
 
-def _needs_binding(server: Server, link: str) -> bool:
-    """Whether routing would send the query through another interface than `link`. Otherwise the socket stays unbound,
-    so that the route to an exit node can apply. Raises `OSError`."""
-    routed = look_up(Packet(ip_address(server[0].partition("%")[0]), 0, DIRECT_MARK))
-    return routed.kind != "local" and routed.interface != link
+def _needs_binding(destination: _Destination) -> bool:
+    """Only an unbound socket can take the route to an exit node. Raises `OSError`."""
+    if not destination.prefers_routing:
+        return True
+    routed = look_up(Packet(ip_address(destination.server[0].partition("%")[0]), 0, DIRECT_MARK))
+    return routed.kind != "local" and routed.interface != destination.interface
+
+
+def _split_dns_destinations(route: ToSplitDns, servers: Iterable[DnsServer]) -> Iterator[_Destination]:
+    """Servers on this host or its links are asked outside the mesh. The fwmark bypasses any exit node."""
+    for server in servers:
+        interface = None if route.mesh.is_local(server.host) else route.mesh.interface
+        yield from (_Destination(address, interface, DIRECT_MARK) for address in _addresses(route, server))
 
 
 def _addresses(route: ToSplitDns, server: DnsServer) -> list[Server]:
@@ -327,10 +323,10 @@ def is_refused(response: bytes | None) -> bool:
     return response is not None and rcode_of(response) is dns.rcode.REFUSED
 
 
-def _matching_rcode(query: dns.message.Message, response: bytes) -> dns.rcode.Rcode | None:
+def _matching_rcode(query: Message, response: bytes) -> dns.rcode.Rcode | None:
     """None if `response` is malformed or is for another question. The id is not checked."""
     try:
-        parsed = dns.message.from_wire(query.id.to_bytes(2) + response[2:], question_only=True)
+        parsed = from_wire(query.id.to_bytes(2) + response[2:], question_only=True)
     except (dns.exception.DNSException, ValueError):
         return None
     return parsed.rcode() if query.is_response(parsed) else None

@@ -32,7 +32,7 @@ def addresses_of(name: str) -> tuple[IPv4Address | IPv6Address, ...] | None:
 def name_sources(file: Path = _NSSWITCH) -> list[str]:
     """The words in the line `hosts` of nsswitch.conf(5), or the C library's default."""
     found = ["files", "dns"]
-    for line in _read(file).splitlines():
+    for line in read_or_empty(file).splitlines():
         database, _, sources = line.partition("#")[0].partition(":")
         if database.strip() == "hosts":
             found = sources.replace("[", " [").replace("]", "] ").split()
@@ -44,10 +44,10 @@ def settings_fingerprint() -> object:
     links = None
     with suppress(OSError):
         links = os.stat(_RESOLVED_LINKS_FOLDER).st_mtime_ns
-    return _read(_NSSWITCH), _read(_RESOLV_CONF), links
+    return read_or_empty(_NSSWITCH), read_or_empty(_RESOLV_CONF), links
 
 
-def _read(file: Path) -> str:
+def read_or_empty(file: Path) -> str:
     try:
         return file.read_text(errors="replace")
     except OSError:

@@ -19,6 +19,7 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
 from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, WrittenLines, own_lines, short_names_in, with_names
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 
 _MAX_BYTES = 64 * 1024 * 1024
@@ -67,7 +68,8 @@ class HostsFile:
         """Replace the members' entries with `names` and `long_names` (FQDNs without a single-label alias).
 
         Labels in `resolvable` get no single-label alias, because the host's resolver already knows them. Returns False
-        if another process has the file open, unless `force` is set; then retry later. Raises `LocalError`.
+        if another process has the file open. The caller then retries, and must pass the monotonic time as `now` for
+        `BUSY_TIMEOUT` to expire. With `force`, the file is written anyway. Raises `LocalError`.
         """
         self._all_meshes.update(meshes)
         inputs = _Inputs(list(names), frozenset(resolvable), os.uname().nodename, list(long_names))
@@ -77,12 +79,8 @@ class HostsFile:
             with open(self._path, "r+b", buffering=0) as file:
                 if not os.fstat(file.fileno()).st_nlink:
                     raise _write_error(self._path, f"{_REPLACED_REASON}, and this service still sees the old one")
-                if _try_take_lease(file):
-                    self._busy_since = None
-                else:
-                    self._busy_since = now if self._busy_since is None else self._busy_since
-                    if now < self._busy_since + BUSY_TIMEOUT and not force:
-                        return False
+                if self._must_wait_for_lease(file, now) and not force:
+                    return False
                 self._rewrite(file, inputs)
         except OSError as error:
             # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
@@ -90,26 +88,36 @@ class HostsFile:
             raise _write_error(self._path, reason, is_full=error.errno == ENOSPC) from error
         return True
 
+    def _must_wait_for_lease(self, file: FileIO, now: float) -> bool:
+        """Try to take the lease. Returns True if that has failed, but not yet for `BUSY_TIMEOUT`."""
+        if _try_take_lease(file):
+            self._busy_since = None
+        elif self._busy_since is None:
+            self._busy_since = now
+        return self._busy_since is not None and now < self._busy_since + BUSY_TIMEOUT
+
     def _rewrite(self, file: FileIO, inputs: _Inputs) -> None:
         if os.fstat(file.fileno()).st_size > _MAX_BYTES:
             raise OSError(EFBIG, os.strerror(EFBIG))
-        names, resolvable, hostname, fqdns = inputs
-        before = file.readall()
-        after = with_names(before, names, resolvable, hostname, self._all_meshes, self._zone, fqdns, self._own_lines)
-        _write_difference(file.fileno(), before, after)
-        self.short_names, self._own_lines = short_names_in(after), own_lines(after)
+        old = file.readall()
+        new = with_names(old, **inputs._asdict(), meshes=self._all_meshes, zone=self._zone, written=self._own_lines)
+        _write_difference(file.fileno(), old, new)
+        self.short_names, self._own_lines = short_names_in(new), own_lines(new)
         self._last_write = inputs, _fingerprint(os.fstat(file.fileno()))
 
 
 class _HostsFileInHelper(HostsFile):
+    """Has the root helper write the file. The helper uses its own clock instead of `now`."""
+
     def write(
         self, names: Iterable[HostEntry], meshes: MeshZones, resolvable: Iterable[str] = (), now: float = 0.0,
         force: bool = False, long_names: Iterable[FqdnEntry] = (),
     ) -> bool:  # fmt: skip
         packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
         zones = {str(network): mesh_zones for network, mesh_zones in meshes.items()}
-        packed_long_names = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
-        request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), force, packed_long_names)
+        fqdns = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
+        file = self._path, self._zone
+        request = WriteHosts(file, packed, zones, resolvable=list(resolvable), last=force, long_names=fqdns)
         is_written, self.short_names = root_helper.ask(request, tuple[bool, frozenset[str]])
         return is_written
 
@@ -170,6 +178,4 @@ def _write_error(path: str, reason: str, is_full: bool = False) -> LocalError:
     message = f"cannot write the names of members to {path}: {reason}"
     if is_full:
         return HOSTS_FILE_UNWRITABLE.error(message, "full")
-    if os.path.exists(path):
-        return HOSTS_FILE_UNWRITABLE.error(message)
-    return HOSTS_FILE_UNWRITABLE.error(message, "missing")
+    return HOSTS_FILE_UNWRITABLE.error(message, DEFAULT_REMEDY if os.path.exists(path) else "missing")

@@ -1,8 +1,8 @@
 """Registers the daemon with systemd-resolved as the DNS server for the meshes' domains, by running `resolvectl`.
 
 A registration belongs to a mesh interface. It is silently lost when resolved restarts or the interface is recreated, so
-both are polled. If registering *external* domains (accepted outside the mesh's zone) fails, it is retried without them.
-While a registration would disable the host's fallback servers (`resolved_fallback.py`), it is reverted instead.
+both are polled. It may include *external* domains outside the mesh's zone, and is retried without them if that fails.
+While a registration would disable resolved's `FallbackDNS=` servers (`resolved_fallback.py`), it is reverted instead.
 """
 
 from __future__ import annotations
@@ -41,6 +41,8 @@ TIMEOUT = 20.0
 """Seconds for the commands of one registration."""
 WITHDRAW_TIMEOUT = 2.0
 """Seconds for which `withdraw_external_domains` may block."""
+_REVERT: tuple[str, ...] = ()
+"""The domains with which a registration reverts the link instead."""
 
 Generation = tuple[int, int, int]
 """The ifindex, and the inode and ctime of resolved's socket. It changes when either is recreated."""
@@ -67,13 +69,19 @@ def is_system_resolver(configuration: Path = Path("/etc/resolv.conf"), path: Pat
 class _Link(Struct):
     interface: str
     domains: tuple[str, ...]
-    registered: Generation | None = None
-    """The generation of the last registration, successful or not."""
+    attempted_for: Generation | None = None
     problem: Problem | None = None
     retry_at: float = 0.0
     """The time of the next attempt, if there is a problem."""
     external: tuple[str, ...] = ()
     """The external domains that the host's owner has accepted for this mesh."""
+
+
+class _Attempt(Struct, frozen=True):
+    link: _Link
+    commands: CommandSequence | root_helper.CommandsInHelper
+    retry_of: str | None = None
+    """The error of the attempt that this one repeats without the external domains."""
 
 
 class ResolvedLinks:
@@ -88,10 +96,8 @@ class ResolvedLinks:
         """Whether the check of the fallback servers is still running."""
         self._links: dict[str, _Link] = {}
         """By mesh id."""
-        self._in_progress: tuple[CommandSequence | root_helper.CommandsInHelper, _Link] | None = None
+        self._in_progress: _Attempt | None = None
         self._check_at = 0.0
-        self._external_error = ""
-        """Why the running registration is a retry without the external domains."""
 
     @property
     def problems(self) -> tuple[Problem, ...]:
@@ -99,7 +105,8 @@ class ResolvedLinks:
 
     @property
     def is_registered(self) -> bool:
-        return not self._is_reverting and any(link.registered is not None for link in self._links.values())
+        """Whether resolved may have a registration. A failed one counts, as some of its commands may have worked."""
+        return not self._is_reverting and any(link.attempted_for is not None for link in self._links.values())
 
     @property
     def is_avoided(self) -> bool | None:
@@ -118,7 +125,7 @@ class ResolvedLinks:
         if self._in_progress is not None:
             return True
         return _is_usable(self._socket) and any(
-            link.registered is None or link.registered != _generation(link.interface, self._socket)
+            link.attempted_for is None or link.attempted_for != _generation(link.interface, self._socket)
             for link in self._links.values()
         )
 
@@ -139,13 +146,11 @@ class ResolvedLinks:
         """Advance the running registration, or start the next, without blocking. `server` is `ADDRESS:PORT`. Returns
         the problem of a registration that has just failed."""
         problem = None
+        if self._in_progress is not None and self._in_progress.commands.poll(schedule.now):
+            problem = self._handle_result(self._in_progress, server, schedule.now)
         if self._in_progress is not None:
-            commands, link = self._in_progress
-            if commands.poll(schedule.now):
-                problem = self._handle_result(link, commands.error, server, schedule.now)
-            if self._in_progress is not None:
-                schedule.wake_at(schedule.now + POLL_EVERY)
-                return None
+            schedule.wake_at(schedule.now + POLL_EVERY)
+            return None
         if self._links and schedule.is_due(self._check_at):
             self._poll_fallback(schedule.now)
             self._check_at = schedule.now + (POLL_EVERY if self._awaits_fallback else CHECK_EVERY)
@@ -157,30 +162,30 @@ class ResolvedLinks:
         """Re-register without the external domains, whose public names would otherwise stay unresolvable once this
         server stops. Blocks for up to `WITHDRAW_TIMEOUT`, and returns the errors."""
         self.close()
-        errors, deadline = [], time.monotonic() + WITHDRAW_TIMEOUT
-        for link in (each for each in self._links.values() if each.external and each.registered and self.is_registered):
-            with closing(_start_registration(link.interface, server, link.domains, time.monotonic())) as commands:
-                while not (has_ended := commands.poll(time.monotonic())) and time.monotonic() < deadline:
-                    time.sleep(POLL_EVERY)
-                errors.append(commands.error if has_ended else f"{PROGRAM} did not end in time")
-        return list(filter(None, errors))
+        if not self.is_registered:
+            return []
+        deadline = time.monotonic() + WITHDRAW_TIMEOUT
+        links = [link for link in self._links.values() if link.external and link.attempted_for]
+        return [error for link in links if (error := _register_blocking(link, server, deadline))]
 
     def close(self) -> None:
         if self._in_progress is not None:
-            commands, _ = self._in_progress
-            commands.close()
+            self._in_progress.commands.close()
         if self._fallback is not None:
             self._fallback.close()
 
-    def _handle_result(self, link: _Link, error: str, server: str, now: float) -> Problem | None:
+    def _handle_result(self, attempt: _Attempt, server: str, now: float) -> Problem | None:
         """Finish a registration and return its problem, or restart it without the external domains."""
-        had_external_domains = bool(link.external) and not (self._external_error or self._is_reverting)
-        if error and had_external_domains:
-            self._external_error = f"only the mesh's own zone is registered, not the accepted domains: {error}"
-            self._in_progress = _start_registration(link.interface, server, link.domains, now), link
+        link, error = attempt.link, attempt.commands.error
+        is_retry = attempt.retry_of is not None
+        if error and link.external and not is_retry and not self._is_reverting:
+            commands = _start_registration(link.interface, server, link.domains, now)
+            self._in_progress = _Attempt(link, commands, retry_of=error)
             return None
-        error, self._external_error = error or self._external_error, ""
-        link.problem = _registration_problem(link.interface, error) if error else None
+        if is_retry and not error:
+            error = f"only the mesh's own zone is registered, not the accepted domains: {attempt.retry_of}"
+        message = f"cannot register this node's DNS server with systemd-resolved ({link.interface}): {error}"
+        link.problem = RESOLVED_NOT_CONFIGURED.problem(message) if error else None
         link.retry_at = now + RETRY_AFTER
         self._in_progress = None
         # Another mesh may need a registration, too.
@@ -194,7 +199,7 @@ class ResolvedLinks:
         if self._is_reverting != bool(self._fallback.depends_on_fallback):
             self._is_reverting = not self._is_reverting
             for link in self._links.values():
-                link.registered = None
+                link.attempted_for = None
 
     def _start_next(self, server: str, now: float) -> None:
         """Start the registration of the first mesh that needs one."""
@@ -202,12 +207,22 @@ class ResolvedLinks:
             generation = _generation(link.interface, self._socket)
             if generation is None:
                 # resolved does not run, or the interface does not exist. That is not a problem.
-                link.registered = link.problem = None
-            elif generation != link.registered or (link.problem is not None and now >= link.retry_at):
-                link.registered = generation
-                domains = () if self._is_reverting else (*link.domains, *link.external)
-                self._in_progress = _start_registration(link.interface, server, domains, now), link
+                link.attempted_for = link.problem = None
+            elif generation != link.attempted_for or (link.problem is not None and now >= link.retry_at):
+                link.attempted_for = generation
+                domains = _REVERT if self._is_reverting else (*link.domains, *link.external)
+                self._in_progress = _Attempt(link, _start_registration(link.interface, server, domains, now))
                 return
+
+
+def _register_blocking(link: _Link, server: str, deadline: float) -> str:
+    """Register without the external domains. Returns the error, which is empty on success."""
+    with closing(_start_registration(link.interface, server, link.domains, time.monotonic())) as commands:
+        while not commands.poll(time.monotonic()):
+            if time.monotonic() >= deadline:
+                return f"{PROGRAM} did not end in time"
+            time.sleep(POLL_EVERY)
+        return commands.error
 
 
 def _run_in_helper(interface: str, server: str, domains: tuple[str, ...], now: float) -> root_helper.CommandsInHelper:
@@ -222,7 +237,7 @@ _start_registration = root_helper.here_or_in_helper(run_registration, _run_in_he
 
 
 def _resolvectl_commands(interface: str, server: str, domains: tuple[str, ...]) -> list[list[str]]:
-    if not domains:
+    if domains == _REVERT:
         return [[PROGRAM, "revert", interface]]
     options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in domains]
     return [
@@ -234,11 +249,6 @@ def _resolvectl_commands(interface: str, server: str, domains: tuple[str, ...]) 
         [PROGRAM, "nta", interface, *(domain.removeprefix(".") for domain in domains)],
         [PROGRAM, "default-route", interface, "false"],
     ]
-
-
-def _registration_problem(interface: str, error: str) -> Problem:
-    message = f"cannot register this node's DNS server with systemd-resolved ({interface}): {error}"
-    return RESOLVED_NOT_CONFIGURED.problem(message)
 
 
 def _generation(interface: str, path: Path) -> Generation | None:

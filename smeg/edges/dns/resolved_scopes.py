@@ -92,40 +92,52 @@ def read_servers() -> tuple[set[Server], set[Server]]:
 def read_scopes(own: Collection[Server]) -> list[Scope]:
     """The scopes that resolved would have without the servers in `own`. Slow. Raises `UnknownScopesError`."""
     manager = _read_properties(_Manager, _PATH)
-    # A host with containers has hundreds of links, so only the links that may have a server are read.
-    candidates = {each.link for each in manager.servers} | {link for link, _, _ in manager.domains}
-    links = _read_links(candidates - {_GLOBAL_INDEX, _LOOPBACK_INDEX})
-    if any(each.link == _LOOPBACK_INDEX for each in _global_servers(manager, links)):
-        links |= _read_links(dict(socket.if_nameindex()).keys() - links.keys())
+    links = _read_relevant_links(manager)
     interfaces = dict(socket.if_nameindex())
-
-    def server_links(servers: list[_ListedServer], current: _ListedServer | _LinkServer) -> dict[Server, str | None]:
-        current_first = sorted(servers, key=lambda each: each.address != current.address)
-        found = {_to_server(each, interfaces): interfaces.get(each.link) for each in current_first}
-        return {server: interface for server, interface in found.items() if server not in own}
-
-    def scope(index: int, servers: list[_ListedServer], state: _Manager | _Link) -> Scope:
-        domains = frozenset(name.lower() for link, name, _ in manager.domains if link == index)
-        is_default_route = isinstance(state, _Manager) or state.is_default_route
-        return Scope(server_links(servers, state.current), domains, is_default_route, state.tls == "yes")
-
-    def delegate_scope(delegate: _Delegate) -> Scope:
-        domains = frozenset(name.lower() for name, _ in delegate.domains)
-        return Scope(
-            server_links(delegate.servers, delegate.current), domains, delegate.is_default_route, manager.tls == "yes"
-        )
-
-    link_scopes = {
-        index: scope(index, [_ListedServer(index, each.family, each.address, each.port) for each in link.servers], link)
-        for index, link in links.items()
-    }
-    global_scope = scope(_GLOBAL_INDEX, _global_servers(manager, links), manager)
-    delegates = [delegate_scope(each) for each in _read_delegates()]
-    preferred = (global_scope, *link_scopes.values(), *(each for each in delegates if each.is_default_route))
-    if not any(each.servers for each in preferred):
-        global_scope = scope(_GLOBAL_INDEX, manager.fallback, manager)
+    global_scope = _global_scope(manager, _global_servers(manager, links), interfaces).without(own)
+    link_scopes = {index: _link_scope(manager, index, link, interfaces).without(own) for index, link in links.items()}
+    delegates = [_delegate_scope(manager, each, interfaces).without(own) for each in _read_delegates()]
+    suppressing_fallback = (global_scope, *link_scopes.values(), *(each for each in delegates if each.is_default_route))
+    if not any(each.servers for each in suppressing_fallback):
+        global_scope = _global_scope(manager, manager.fallback, interfaces).without(own)
     in_use = (index for index, link in links.items() if link.protocols & _UNICAST_DNS and index in interfaces)
     return [global_scope, *(link_scopes[index] for index in in_use), *delegates]
+
+
+def _read_relevant_links(manager: _Manager) -> dict[int, _Link]:
+    """Read only the links that may have a server, because a host with containers has hundreds."""
+    candidates = {each.link for each in manager.servers} | {link for link, _, _ in manager.domains}
+    links = _read_links(candidates - {_GLOBAL_INDEX, _LOOPBACK_INDEX})
+    # A loopback server that none of these links has looks global, but may belong to any other link.
+    if any(each.link == _LOOPBACK_INDEX for each in _global_servers(manager, links)):
+        links |= _read_links(dict(socket.if_nameindex()).keys() - links.keys())
+    return links
+
+
+def _global_scope(manager: _Manager, listed: list[_ListedServer], interfaces: dict[int, str]) -> Scope:
+    domains = frozenset(name.lower() for link, name, _ in manager.domains if link == _GLOBAL_INDEX)
+    return Scope(_current_first(listed, manager.current.address, interfaces), domains, demands_tls=manager.tls == "yes")
+
+
+def _link_scope(manager: _Manager, index: int, link: _Link, interfaces: dict[int, str]) -> Scope:
+    listed = [_ListedServer(index, each.family, each.address, each.port) for each in link.servers]
+    servers = _current_first(listed, link.current.address, interfaces)
+    domains = frozenset(name.lower() for owner, name, _ in manager.domains if owner == index)
+    return Scope(servers, domains, link.is_default_route, demands_tls=link.tls == "yes")
+
+
+def _delegate_scope(manager: _Manager, delegate: _Delegate, interfaces: dict[int, str]) -> Scope:
+    servers = _current_first(delegate.servers, delegate.current.address, interfaces)
+    domains = frozenset(name.lower() for name, _ in delegate.domains)
+    return Scope(servers, domains, delegate.is_default_route, demands_tls=manager.tls == "yes")
+
+
+def _current_first(
+    servers: list[_ListedServer], current: tuple[int, ...], interfaces: dict[int, str]
+) -> dict[Server, str | None]:
+    """Each server with its interface, beginning with the one at the address `current`."""
+    ordered = sorted(servers, key=lambda each: each.address != current)
+    return {_to_server(each, interfaces): interfaces.get(each.link) for each in ordered}
 
 
 def _read_delegates() -> list[_Delegate]:
@@ -148,11 +160,11 @@ def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedS
     remaining = manager.servers[::-1]
     for index, link in links.items():
         for server in link.servers:
-            forms = (
-                _ListedServer(each, server.family, server.address, server.port) for each in (index, _LOOPBACK_INDEX)
-            )
-            if (listed := next((form for form in forms if form in remaining), None)) is not None:
-                remaining.remove(listed)
+            for listed_index in (index, _LOOPBACK_INDEX):
+                listed = _ListedServer(listed_index, server.family, server.address, server.port)
+                if listed in remaining:
+                    remaining.remove(listed)
+                    break
     return remaining[::-1]
 
 

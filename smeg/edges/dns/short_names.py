@@ -17,26 +17,28 @@ from threading import Lock, Thread
 
 from msgspec import Struct, field
 
-from smeg.edges.dns.host_resolver import addresses_of
+from smeg.edges.dns.host_resolver import addresses_of, read_or_empty
 from smeg.names.short_names import Lookup
 from smeg.names.zone_meshes import SHORT_LABEL
 
 CACHE_TIME = 300.0
-"""The TTL of a result, in seconds. It grows with the number of names, to at most one lookup per second on average."""
+"""The TTL of a result, in seconds."""
 RETRY_AFTER = 30.0
-"""The TTL of an inconclusive result (`Lookup.UNCLEAR`), which grows likewise."""
+"""The TTL of an inconclusive result (`Lookup.UNCLEAR`)."""
 METERED_CACHE_TIME = 24 * 3600.0
 METERED_RETRY_AFTER = 3600.0
 """On a metered link, the retry delay starts at `RETRY_AFTER` and doubles up to this."""
+_MAX_LOOKUPS_PER_SECOND = 1.0
+"""The average rate of repeated lookups. With many labels, it extends all TTLs."""
 MAX_LOOKUPS = 8
 """Concurrent lookups. Some resolvers take seconds to return NXDOMAIN."""
 Network = IPv4Network | IPv6Network
 
 
 class _Cache(Struct):
-    """The lookups for one version of resolv.conf."""
+    """The lookups for one version of the text of resolv.conf."""
 
-    configuration: str
+    resolv_conf: str
     waiting: list[str] = field(default_factory=list)
     running: set[str] = field(default_factory=set)
     results: dict[str, tuple[Lookup, float]] = field(default_factory=dict)
@@ -45,6 +47,10 @@ class _Cache(Struct):
     """The time of the first of a label's consecutive inconclusive results."""
     current_until: float = -inf
     """Until then, `refresh` has neither new results nor work for the same labels."""
+
+    def evict_except(self, labels: Collection[str]) -> None:
+        self.results = {label: each for label, each in self.results.items() if label in labels}
+        self.unclear_since = {label: when for label, when in self.unclear_since.items() if label in labels}
 
 
 class ShortNames:
@@ -58,46 +64,42 @@ class ShortNames:
         self._resolv_conf_path = configuration
         self._lock = Lock()
         self._cache = _Cache("")
-        self._meshes: tuple[Network, ...] = ()
+        self._mesh_networks: tuple[Network, ...] = ()
         self._threads = 0
 
     def refresh(self, labels: Collection[str], meshes: Collection[Network], now: float) -> dict[str, Lookup]:
         """Return the cached results for `labels`, evict all others, and start lookups for missing and expired ones.
-        Addresses in `meshes` do not count as collisions."""
-        resolv_conf = self._read_resolv_conf()
+        Addresses in `meshes`, the overlay networks, do not count as collisions."""
+        resolv_conf = read_or_empty(self._resolv_conf_path)
         with self._lock:
-            if resolv_conf != self._cache.configuration:
+            if resolv_conf != self._cache.resolv_conf:
                 self._cache = _Cache(resolv_conf)
-            self._meshes = tuple(meshes)
-            cache = self._cache
-            results = cache.results = {label: each for label, each in cache.results.items() if label in labels}
-            cache.unclear_since = {label: when for label, when in cache.unclear_since.items() if label in labels}
-            expiry = {label: when + max(self._ttl(label), len(labels)) for label, (_, when) in results.items()}
-            cache.current_until = min(expiry.values(), default=inf)
-            expired = [label for label, expires_at in expiry.items() if now >= expires_at]
-            missing = [label for label in labels if label not in results]
-            # Workers pop from the end, so missing labels go first.
-            cache.waiting = [label for label in (*expired, *missing) if label not in cache.running]
-            for _ in range(min(len(cache.waiting), MAX_LOOKUPS - self._threads)):
+            self._mesh_networks = tuple(meshes)
+            self._cache.evict_except(labels)
+            self._queue_lookups(labels, now)
+            for _ in range(min(len(self._cache.waiting), MAX_LOOKUPS - self._threads)):
                 Thread(target=self._look_up_waiting, name="short names", daemon=True).start()
                 self._threads += 1
-            return {label: result for label, (result, _) in results.items()}
+            return {label: result for label, (result, _) in self._cache.results.items()}
+
+    def _queue_lookups(self, labels: Collection[str], now: float) -> None:
+        cache, min_ttl = self._cache, len(labels) / _MAX_LOOKUPS_PER_SECOND
+        expiry = {label: when + max(self._ttl(label), min_ttl) for label, (_, when) in cache.results.items()}
+        cache.current_until = min(expiry.values(), default=inf)
+        expired = [label for label, expires_at in expiry.items() if now >= expires_at]
+        missing = [label for label in labels if label not in cache.results]
+        # Workers pop from the end, so missing labels go first.
+        cache.waiting = [label for label in (*expired, *missing) if label not in cache.running]
 
     def is_current(self, now: float) -> bool:
         """Whether another call of `refresh` with the same names would change nothing."""
         cache = self._cache
-        return now < cache.current_until and self._read_resolv_conf() == cache.configuration
+        return now < cache.current_until and read_or_empty(self._resolv_conf_path) == cache.resolv_conf
 
     def close(self) -> None:
         """Start no further lookups."""
         with self._lock:
             self._cache = _Cache("")
-
-    def _read_resolv_conf(self) -> str:
-        try:
-            return self._resolv_conf_path.read_text(errors="replace")
-        except OSError:
-            return ""
 
     def _ttl(self, label: str) -> float:
         result, when = self._cache.results[label]
@@ -109,13 +111,13 @@ class ShortNames:
     def _look_up_waiting(self) -> None:
         while True:
             with self._lock:
-                cache, meshes = self._cache, self._meshes
+                cache, mesh_networks = self._cache, self._mesh_networks
                 if not cache.waiting:
                     self._threads -= 1
                     return
                 label = cache.waiting.pop()
                 cache.running.add(label)
-            result = _look_up(label, search_domains(cache.configuration), meshes)
+            result = _look_up(label, search_domains(cache.resolv_conf), mesh_networks)
             with self._lock:
                 # If resolv.conf has changed meanwhile, this updates a discarded cache.
                 cache.running.discard(label)
@@ -139,11 +141,11 @@ def search_domains(resolv_conf: str) -> tuple[str, ...]:
     return tuple(domain.rstrip(".") for domain in found if domain.strip(".") and not domain.startswith(SHORT_LABEL))
 
 
-def _look_up(label: str, domains: tuple[str, ...], meshes: tuple[Network, ...]) -> Lookup:
+def _look_up(label: str, domains: tuple[str, ...], mesh_networks: tuple[Network, ...]) -> Lookup:
     result = Lookup.FREE
     for suffix in (*(f".{domain}." for domain in domains), "."):
         found = addresses_of(label + suffix)
-        if foreign := {address for address in found or () if not any(address in mesh for mesh in meshes)}:
+        if foreign := {address for address in found or () if not any(address in each for each in mesh_networks)}:
             # A random label detects resolvers that answer every name, such as wildcard zones and captive portals.
             random_label = f"smeg-{secrets.token_hex(6)}"
             if not foreign <= set(addresses_of(random_label + suffix) or ()):

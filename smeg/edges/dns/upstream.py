@@ -55,12 +55,14 @@ def read_upstream(own: Collection[Server]) -> Upstream:
     """`own` are this daemon's DNS endpoints, which are excluded. May block for seconds."""
     if not resolved.is_running():
         listed = _default_scope(_listed_servers() or ())
-        return Upstream((listed,), (listed if listed.servers else _default_scope(_remote_only(announced_servers())),))
+        # `announced_servers` are those in any resolv.conf file, even if the resolver is not known to use them.
+        lenient = listed if listed.servers else _default_scope(_remote_only(announced_servers()))
+        return Upstream(scopes=(listed,), for_endpoints=(lenient,))
     try:
         scopes = tuple(read_scopes(own))
     except UnknownScopesError as error:
         return Upstream(error=str(error))
-    return Upstream(scopes, tuple(replace(scope, demands_tls=False) for scope in scopes))
+    return Upstream(scopes, for_endpoints=tuple(replace(scope, demands_tls=False) for scope in scopes))
 
 
 def _listed_servers() -> list[Server] | None:

@@ -15,6 +15,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 from ipaddress import ip_network
+from itertools import product
 from typing import Any
 
 import orjson
@@ -53,6 +54,13 @@ class _Rule(Struct):
         return covers and self.applies_to(interface) and (bool(self.interfaces) or not self.has_protocol)
 
 
+class _Blocked(Struct, frozen=True):
+    list_command: str
+    interface: str
+    subnet: Network
+    destination: Network
+
+
 class DirectAccessCheck:
     """Reports the blocked subnets in `problems`. The firewalls are parsed again only after they have changed."""
 
@@ -66,17 +74,17 @@ class DirectAccessCheck:
 
     def check(self, shared_subnets: Mapping[str, Collection[Network]]) -> None:
         """Update `problems` for the subnets that this host shares or advertises, given by mesh interface."""
-        if any(shared_subnets.values()):
+        sharing = {interface: subnets for interface, subnets in shared_subnets.items() if subnets}
+        if sharing:
             self._refresh()
-        blocked = [
-            (listing, interface, network, destination)
-            for listing, rules in self._chains.items()
-            for interface, networks in shared_subnets.items()
-            for destination in (_dropped_destinations(rules, interface) if networks else ())
-            for network in networks
-            if _overlap(network, destination)
-        ]
-        self.problems = [_problem(*zip(*blocked, strict=True))] if blocked else []
+        blocked = list(self._find_blocked(sharing))
+        self.problems = [_problem(blocked)] if blocked else []
+
+    def _find_blocked(self, shared_subnets: Mapping[str, Collection[Network]]) -> Iterator[_Blocked]:
+        for (list_command, rules), (interface, subnets) in product(self._chains.items(), shared_subnets.items()):
+            for destination, subnet in product(_dropped_destinations(rules, interface), subnets):
+                if _overlap(subnet, destination):
+                    yield _Blocked(list_command, interface, subnet, destination)
 
     def _refresh(self) -> None:
         try:
@@ -87,7 +95,7 @@ class DirectAccessCheck:
             self.unreadable = [error.problem.message]
             return
         self._fingerprint = None if self.unreadable else current
-        self._chains = {_list_command(chain): _rules(chain) for chain in chains if chain.families and chain.drops}
+        self._chains = {_list_command(each): _parse_rules(each) for each in chains if each.families and each.drops}
 
 
 def _overlap(one: Network, other: Network) -> bool:
@@ -101,22 +109,22 @@ def _dropped_destinations(rules: Iterable[_Rule], interface: str) -> Iterator[Ne
         is_like_dockers = rule.verdict == "drop" and rule.negates_interfaces and not rule.has_other_conditions
         if rule.verdict in ("accept", "return"):
             earlier_accepts.append(rule)
-        elif is_like_dockers and (destination := rule.destination) is not None:
-            if any(each.may_accept(interface, destination) for each in earlier_accepts):
-                continue
-            yield destination
+        elif is_like_dockers and rule.destination is not None:
+            is_exempt = any(each.may_accept(interface, rule.destination) for each in earlier_accepts)
+            if not is_exempt:
+                yield rule.destination
 
 
-def _problem(
-    listings: Iterable[str], interfaces: Iterable[str], networks: Iterable[Network], destinations: Iterable[Network]
-) -> Problem:
-    addresses = list(dict.fromkeys(map(_address_or_prefix, destinations)))
+def _problem(blocked: Collection[_Blocked]) -> Problem:
+    addresses = list(dict.fromkeys(_address_or_prefix(each.destination) for each in blocked))
     more = f" and {len(addresses) - MAX_SHOWN} more" if len(addresses) > MAX_SHOWN else ""
-    subnets = tuple(dict.fromkeys(map(str, networks)))
-    commands = ", ".join(f"`{each}`" for each in dict.fromkeys(listings))
+    subnets = tuple(dict.fromkeys(str(each.subnet) for each in blocked))
+    commands = ", ".join(dict.fromkeys(f"`{each.list_command}`" for each in blocked))
     shown = f"{', '.join(addresses[:MAX_SHOWN])}{more} in {', '.join(subnets)}"
     message = f"the firewall drops the packets of members for {shown} before routing (see {commands})"
-    problem = CONTAINERS_BLOCKED.problem(message, interfaces=":".join(dict.fromkeys(interfaces)))
+    problem = CONTAINERS_BLOCKED.problem(
+        message, interfaces=":".join(dict.fromkeys(each.interface for each in blocked))
+    )
     return BlockedSubnets(problem.code, problem.message, problem.hint, subnets)
 
 
@@ -128,7 +136,7 @@ def _list_command(chain: FilterChain) -> str:
     return f"nft list chain {chain.name}" if chain.program == "nft" else f"{chain.program} -t raw -S {chain.name}"
 
 
-def _rules(chain: FilterChain) -> list[_Rule]:
+def _parse_rules(chain: FilterChain) -> list[_Rule]:
     return [(_parse_nftables if chain.program == "nft" else _parse_iptables)(rule.text) for rule in chain.rules]
 
 
@@ -152,7 +160,8 @@ def _parse_iptables(text: str) -> _Rule:
 def _parse_nftables(text: str) -> _Rule:
     """The format is that of libnftables-json(5). nft also shows the rules of iptables-nft."""
     rule = _Rule()
-    for kind, value in (item for each in orjson.loads(text) if isinstance(each, dict) for item in each.items()):
+    statements = [each for each in orjson.loads(text) if isinstance(each, dict)]
+    for kind, value in (item for statement in statements for item in statement.items()):
         if kind in ("accept", "return", "drop"):
             rule.verdict = kind
         elif kind == "match":
@@ -165,11 +174,13 @@ def _parse_nftables(text: str) -> _Rule:
 
 
 def _add_match(rule: _Rule, match: Mapping[str, Any]) -> None:
-    left, right = match["left"] if isinstance(match["left"], dict) else {}, match["right"]
+    left = match["left"] if isinstance(match["left"], dict) else {}
+    right = match["right"]
     key, payload = left.get("meta", {}).get("key"), left.get("payload", {})
     values = right.get("set", [right]) if isinstance(right, dict) else [right]
     names = [each for each in values if isinstance(each, str) and not each.startswith("@")]
-    if key in ("iif", "iifname") and names == values:
+    are_all_literal_names = names == values
+    if key in ("iif", "iifname") and are_all_literal_names:
         rule.interfaces, rule.negates_interfaces = tuple(names), match["op"] == "!="
     elif payload.get("field") == "daddr" and match["op"] == "==":
         prefix = right.get("prefix") if isinstance(right, dict) else None

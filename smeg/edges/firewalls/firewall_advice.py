@@ -6,7 +6,7 @@ Each command opens one port. If a firewall has permanent settings, the port is o
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable
 
 from smeg.answers.doctor.findings import Firewall, Port
 from smeg.edges.firewalls.firewall_chains import FilterChain, read_filters
@@ -37,16 +37,15 @@ def active_firewalls(
         incoming = [chain for chain in managed_chains if chain.hook in INCOMING and chain.drops]
         outgoing = [chain for chain in managed_chains if chain.hook in OUTGOING and chain.drops_by_default]
         if incoming or outgoing:
-            open_commands = {
-                port: _open_port_commands(manager, _blocking_chains(incoming, port, port in closed), port, links)
-                for port in ports
-            }
-            pings = {mesh: tuple(dict.fromkeys(_allow_pings_commands(manager, incoming, mesh))) for mesh in meshes}
-            allow_out = (
-                command for port in remote_ports for command in _allow_outgoing_commands(manager, outgoing, port)
+            blocking = {port: _blocking_chains(incoming, port, closed=port in closed) for port in ports}
+            firewall = Firewall(
+                name=manager,
+                drops_by_default=any(chain.hook == "input" and chain.drops_by_default for chain in incoming),
+                ports={port: _open_port_commands(manager, blocking[port], port, links) for port in ports},
+                pings={interface: _allow_pings_commands(manager, incoming, interface) for interface in meshes},
+                outgoing=_allow_outgoing_commands(manager, outgoing, remote_ports),
             )
-            is_default_deny = any(chain.hook == "input" and chain.drops_by_default for chain in incoming)
-            found.append(Firewall(manager, is_default_deny, open_commands, pings, tuple(dict.fromkeys(allow_out))))
+            found.append(firewall)
     return tuple(found), tuple(unreadable)
 
 
@@ -61,44 +60,43 @@ def _open_port_commands(manager: str, chains: list[FilterChain], port: Port, lin
     protocol, number = port
     if not chains:
         return ()
-    match manager:
-        case "ufw":
-            return (f"ufw allow {number}/{protocol}",)
-        case "firewalld":
-            zones = dict.fromkeys(zone_of(link) for link in links)
-            return tuple(
-                command for zone in zones for command in _zone_commands(zone, f"--add-port={number}/{protocol}")
-            )
-    return tuple(_insertion(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}") for chain in chains)
-
-
-def _allow_pings_commands(manager: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
-    """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
+    if manager == "ufw":
+        return (f"ufw allow {number}/{protocol}",)
     if manager == "firewalld":
-        yield from _zone_commands(zone_of(mesh), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
-    if manager in ("firewalld", "ufw"):
-        return
-    for chain in chains:
-        is_ipv4_only = chain.name.startswith("ip ") or chain.program in ("iptables", "iptables-legacy")
-        if not is_ipv4_only:
-            condition = f"iifname {mesh} icmpv6 type echo-request"
-            yield _insertion(chain, condition, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
+        zones = dict.fromkeys(zone_of(link) for link in links)
+        return tuple(command for zone in zones for command in _zone_commands(zone, f"--add-port={number}/{protocol}"))
+    return tuple(_port_insertion(chain, port) for chain in chains)
 
 
-def _allow_outgoing_commands(manager: str, chains: Iterable[FilterChain], port: Port) -> Iterator[str]:
+def _allow_pings_commands(manager: str, chains: Iterable[FilterChain], interface: str) -> tuple[str, ...]:
+    """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
+    if manager == "ufw":
+        return ()
+    if manager == "firewalld":
+        return _zone_commands(zone_of(interface), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
+    nft_match = f"iifname {interface} icmpv6 type echo-request"
+    iptables_match = f"-i {interface} -p icmpv6 --icmpv6-type echo-request"
+    not_ipv4_only = (chain for chain in chains if chain.families != (4,))
+    return tuple(dict.fromkeys(_insertion(chain, nft_match, iptables_match) for chain in not_ipv4_only))
+
+
+def _allow_outgoing_commands(manager: str, chains: list[FilterChain], ports: Iterable[Port]) -> tuple[str, ...]:
+    if manager == "firewalld":
+        return ()
+    blocked = [(chain, port) for port in ports for chain in chains if not chain.accepts(*port)]
+    if manager == "ufw":
+        return tuple(dict.fromkeys(f"ufw allow out {number}/{protocol}" for _, (protocol, number) in blocked))
+    return tuple(dict.fromkeys(_port_insertion(chain, port) for chain, port in blocked))
+
+
+def _port_insertion(chain: FilterChain, port: Port) -> str:
     protocol, number = port
-    for chain in chains:
-        if chain.accepts(protocol, number) or manager == "firewalld":
-            continue
-        if manager == "ufw":
-            yield f"ufw allow out {number}/{protocol}"
-        else:
-            yield _insertion(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}")
+    return _insertion(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}")
 
 
-def _zone_commands(zone: str, change: str) -> list[str]:
+def _zone_commands(zone: str, change: str) -> tuple[str, ...]:
     """The commands that make a change at once and permanently."""
-    return [f"firewall-cmd --zone={zone} {change}", f"firewall-cmd --permanent --zone={zone} {change}"]
+    return f"firewall-cmd --zone={zone} {change}", f"firewall-cmd --permanent --zone={zone} {change}"
 
 
 def _insertion(chain: FilterChain, nft_match: str, iptables_match: str) -> str:

@@ -26,8 +26,11 @@ from smeg.replacing import replace
 
 _IPTABLES = (("iptables", 4), ("ip6tables", 6), ("iptables-legacy", 4), ("ip6tables-legacy", 6))
 _DROPS = re.compile(r'"(?:drop|reject)":|"name":"(?:DROP|REJECT)"|-j (?:DROP|REJECT)\b')
-_HAS_CONDITION = re.compile(r'"(?:match|vmap)":|"type":"match","name":"(?!comment)|(?: !)? -[^mjA-] |-m (?!comment )')
-"""Matches a rule that applies only to some packets."""
+_NFT_CONDITION = r'"(?:match|vmap)":|"type":"match","name":"(?!comment)'
+"""A match, a verdict map, or an xtables match other than a comment."""
+_IPTABLES_CONDITION = r" -[^mjA-] |-m (?!comment )"
+"""A short option such as `-s` or `-i`, or a match extension other than a comment."""
+_HAS_CONDITION = re.compile(f"{_NFT_CONDITION}|{_IPTABLES_CONDITION}")
 _JUMP_TARGET = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
 _COUNTER_VALUES = re.compile(r'"packets":\d+,"bytes":\d+')
 """Matches the values of a counter. Without them, the text of a rule stays the same while packets pass."""
@@ -95,9 +98,10 @@ class FilterChain(Struct, frozen=True):
         lists the host's iptables chains, but a `ct state` rule from nft would make them unreadable for iptables."""
         table, _, name = self.name.rpartition(" ")
         program = {"ip filter": "iptables", "ip6 filter": "ip6tables"}.get(table)
-        if program and name in ("FORWARD", "INPUT") and (self._mentions('"xt"') or self.manager in ("Docker", "ufw")):
-            return replace(self, program=program, name=name)
-        return self
+        if not program or name not in ("FORWARD", "INPUT"):
+            return self
+        is_made_by_iptables = self._mentions('"xt"') or self.manager in ("Docker", "ufw")
+        return replace(self, program=program, name=name) if is_made_by_iptables else self
 
     def accepts(self, protocol: str, port: int) -> bool:
         """Whether a rule accepts packets to this port. The rule may have further conditions."""
@@ -152,9 +156,9 @@ def listings_of_dropping_chains(hook: str, families: Collection[int]) -> list[st
 
 
 def _list_command(chain: FilterChain) -> list[str]:
-    return (
-        ["nft", "list", "chain", *chain.name.split()] if chain.program == "nft" else [chain.program, "-S", chain.name]
-    )
+    if chain.program == "nft":
+        return ["nft", "list", "chain", *chain.name.split()]
+    return [chain.program, "-S", chain.name]
 
 
 def read_prerouting_chains() -> tuple[list[FilterChain], list[str]]:

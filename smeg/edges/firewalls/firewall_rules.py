@@ -60,10 +60,12 @@ class AcceptRule(Struct, frozen=True):
             protocol, port = self.redirected_to
             interface = f" on {self.in_interface}" if self.in_interface else ""
             return f"ufw allow in{interface} to any port {port} proto {protocol}"
+        if self.established:
+            return ""
         words = [f"in on {self.in_interface.replace('*', '+')}"] if self.in_interface else []
         words += [f"out on {self.out_interface.replace('*', '+')}"] if self.out_interface else []
         words += [f"from {self.source}"] if self.source else []
-        return "" if self.established else " ".join(["ufw route allow", *words])
+        return " ".join(["ufw route allow", *words])
 
 
 class RuleChange(Struct, frozen=True):
@@ -86,7 +88,8 @@ def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
     if chain.hook == "input":
         rules = [rule for rule in _input_rules(opening) if not _owner_accepts(chain, rule)]
     else:
-        rules = [] if _owner_has_rule_for(chain, opening.interface) else list(_forward_rules(chain, opening))
+        owner_has_rules = any(_mentions_interface(text, opening.interface) for text in _owners_rules(chain))
+        rules = [] if owner_has_rules else list(_forward_rules(chain, opening))
     return [replace(rule, family=opening.family) for rule in rules] if len(chain.families) > 1 else rules
 
 
@@ -100,8 +103,8 @@ def interface_of(rule: FilterRule) -> str:
 
 
 def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleChange]:
-    """The changes that insert these rules. If any uses conntrack, an iptables chain is changed with iptables itself
-    (`writable_view`), because iptables cannot read such a rule from nft."""
+    """The changes that insert these rules. iptables cannot read a conntrack rule that nft has added. So if any rule
+    is one, they go to `writable_view`: the same chain, changed with iptables if it belongs to iptables."""
     is_stateful = any(rule.established or rule.redirected_to for rule in rules)
     return [_insertion(chain.writable_view if is_stateful else chain, rule) for rule in rules]
 
@@ -135,18 +138,19 @@ def _comment_prefix(opening: Opening) -> str:
 def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]:
     name, interface = _comment_prefix(opening), opening.interface
     if opening.between_members:
-        yield AcceptRule(f"{name} to members", interface, f"{MESH_PREFIX}*")
-        yield AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface)
+        yield AcceptRule(f"{name} to members", in_interface=interface, out_interface=f"{MESH_PREFIX}*")
+        yield AcceptRule(f"{name} from members", in_interface=f"{MESH_PREFIX}*", out_interface=interface)
     if opening.beyond:  # From members to networks outside the meshes, and the replies.
-        yield AcceptRule(f"{name} out", interface)
-        # For `untracked` networks, smegmesh's own table drops all but replies, so no conntrack rule is needed here.
-        if opening.untracked and chain.writable_view != chain:
+        yield AcceptRule(f"{name} out", in_interface=interface)
+        is_iptables_chain_seen_by_nft = chain.writable_view != chain
+        # Avoid conntrack there if possible: smegmesh's own table drops all but replies from the `untracked` networks.
+        if is_iptables_chain_seen_by_nft and opening.untracked:
             for network in opening.untracked:
                 yield AcceptRule(f"{name} answers of {network}", out_interface=interface, source=network)
         else:
             yield AcceptRule(f"{name} answers", out_interface=interface, established=True)
     for network in opening.behind:  # Shared subnets, whose hosts may connect into the mesh.
-        if network.prefixlen:
+        if network.prefixlen > 0:  # A default route would let any host in.
             yield AcceptRule(f"{name} from {network}", out_interface=interface, source=network)
 
 
@@ -167,23 +171,25 @@ def _mentions_interface(text: str, interface: str) -> bool:
     return any(name in text for name in (f'"{interface}"', f" {interface} ", f'"{MESH_PREFIX}*"', f" {MESH_PREFIX}+ "))
 
 
-def _owner_has_rule_for(chain: FilterChain, interface: str) -> bool:
-    return any(_mentions_interface(text, interface) for text in _owners_rules(chain))
-
-
 def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
     """Whether the owner's rules accept the redirected DNS queries, by their port or by their whole interface.
 
     Other rules for the interface, such as one for ssh, say nothing about DNS."""
     assert rule.redirected_to is not None
     protocol, port = rule.redirected_to
-    to_port = re.compile(rf'"protocol":"{protocol}","field":"dport".*\b{port}\b|-p {protocol} .*--dport {port}\b')
-    for text in filter(_ACCEPTS.search, _owners_rules(chain)):
-        if not rule.in_interface:
-            if to_port.search(text) and not _NAMES_INTERFACE.search(text):
-                return True
-        elif _mentions_interface(text, rule.in_interface):
-            matches_only_interface = text.count('"match":') == 1 or re.fullmatch(r"-A \S+ -i \S+ -j ACCEPT", text)
-            if matches_only_interface or to_port.search(text):
-                return True
-    return False
+    accepting = filter(_ACCEPTS.search, _owners_rules(chain))
+    if not rule.in_interface:
+        return any(_matches_port(text, protocol, port) and not _NAMES_INTERFACE.search(text) for text in accepting)
+    for_interface = (text for text in accepting if _mentions_interface(text, rule.in_interface))
+    return any(_has_single_match(text) or _matches_port(text, protocol, port) for text in for_interface)
+
+
+def _matches_port(text: str, protocol: str, port: int) -> bool:
+    nft_pattern = rf'"protocol":"{protocol}","field":"dport".*\b{port}\b'
+    iptables_pattern = rf"-p {protocol} .*--dport {port}\b"
+    return bool(re.search(nft_pattern, text) or re.search(iptables_pattern, text))
+
+
+def _has_single_match(text: str) -> bool:
+    """Whether an nft rule has just one condition, or an iptables rule just its input interface."""
+    return text.count('"match":') == 1 or bool(re.fullmatch(r"-A \S+ -i \S+ -j ACCEPT", text))

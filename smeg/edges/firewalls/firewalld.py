@@ -3,7 +3,7 @@
 firewalld lets no other process change its nftables rules. The policy is for forwarded packets only: access to local
 services and the zone of each interface do not change. firewalld learns of a new policy only when it is reloaded, which
 would undo changes that were never made permanent. So the policy is empty and permanent, and its rules come and go with
-the meshes.
+the meshes. An `Opening` describes the traffic to accept for one mesh interface and IP version.
 """
 
 from __future__ import annotations
@@ -41,6 +41,7 @@ class Policy:
 
     def __init__(self) -> None:
         self._added: set[str] = set()
+        """The rules that this process is responsible for. Obsolete ones stay until they are no longer listed."""
         self._missing: dict[Opening, list[str]] = {}
         self._without_zone: set[str] = set()
 
@@ -59,9 +60,11 @@ class Policy:
     def _ensure_zones(self, interfaces: Collection[str], manage: bool) -> str:
         """firewalld 2 applies policies only between interfaces that were added to a zone. Returns the first error."""
         zoneless = [interface for interface in sorted(interfaces) if not _is_in_zone(interface)]
-        errors = {each: error for each in zoneless if (error := _add_to_zone(each))} if manage else {}
-        still_zoneless = set(errors if manage else zoneless)
-        self._without_zone = still_zoneless if still_zoneless and _requires_explicit_zones() else set()
+        errors: dict[str, str] = {}
+        if manage:
+            errors = {interface: error for interface in zoneless if (error := _add_to_zone(interface))}
+            zoneless = list(errors)
+        self._without_zone = set(zoneless) if zoneless and _requires_explicit_zones() else set()
         return next(iter(errors.values()), "")
 
     def commands_for_user(self, opening: Opening) -> list[str]:
@@ -85,7 +88,8 @@ class Policy:
         obsolete = (present & self._added) - wanted
         if remove_unknown and (unknown := present - self._added - wanted):
             permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_COMMAND_TIMEOUT)
-            obsolete |= unknown - _parse_rules(permanent.output) if permanent.worked else set()
+            if permanent.worked:
+                obsolete |= unknown - _parse_rules(permanent.output)
         self._added = obsolete | (self._added & wanted) | (wanted - present)
         # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
         if error := _change_rules("--add-rich-rule", wanted - present):
@@ -111,12 +115,13 @@ class PolicyInHelper:
 
 
 def _for_helper(opening: Opening) -> PolicyOpening:
-    behind, routed = tuple(map(str, opening.behind)), tuple(map(str, opening.routed))
-    return PolicyOpening(opening.interface, opening.family, opening.between_members, opening.beyond, behind, routed)
+    shared, in_mesh = tuple(map(str, opening.behind)), tuple(map(str, opening.routed))
+    return PolicyOpening(opening.interface, opening.family, opening.between_members, opening.beyond, shared, in_mesh)
 
 
 def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
-    """The rich rules that accept the packets of one opening. `openings` provides the networks of all meshes."""
+    """The rich rules that accept the packets of one opening. They cannot match interfaces, so they name the networks
+    that are `routed` through them. `openings` provides those of all meshes."""
     own_networks = _collapsed(opening.routed)
     pairs: list[tuple[Network, Network | None]] = []  # (source, destination), where None means any.
     if opening.between_members:

@@ -13,18 +13,9 @@ from collections.abc import Collection, Iterator
 
 from msgspec import Struct
 
-from smeg.edges.firewalls import firewalld
+from smeg.edges.firewalls import firewall_rules, firewalld
 from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_filters
-from smeg.edges.firewalls.firewall_rules import (
-    AcceptRule,
-    RuleChange,
-    added_rules,
-    command_for_user,
-    deletion,
-    insertions,
-    interface_of,
-    needed_rules,
-)
+from smeg.edges.firewalls.firewall_rules import AcceptRule, RuleChange
 from smeg.edges.system import root_helper
 from smeg.edges.system.commands import TIMEOUT, run
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -58,7 +49,7 @@ class _Request(Struct, frozen=True):
 
 
 def _needs_rules(openings: Collection[Opening]) -> bool:
-    """Whether there is traffic between members, to outside networks, from shared subnets, or for DNS."""
+    """Whether there is traffic between members, `beyond` the meshes, from subnets `behind` this host, or for DNS."""
     return any(each.between_members or each.beyond or each.behind or each.dns_port for each in openings)
 
 
@@ -91,16 +82,13 @@ class Firewalls:
         ordered = sorted(openings, key=lambda each: (each.interface, each.family))
         request = _Request(tuple(ordered), own_interfaces, manage, existing)
         if self._retry_at is not None and time.monotonic() >= self._retry_at:
-            self._reconciled = self._fingerprint = None
+            self._invalidate()
         try:
-            is_outdated = request != self._reconciled
-            if not is_outdated and not request.is_empty:
-                is_outdated = self._refresh_chains()
-            if is_outdated:
+            if self._needs_reconciling(request):
                 self._reconcile(request)
         except LocalError as error:
             # The root helper has failed. Openings that were open are still open.
-            self._reconciled = self._fingerprint = None
+            self._invalidate()
             self._unreadable = [error.problem.message]
             return {each: self._blocked.get(each, error.problem) for each in openings if each not in self._allowed}
         return dict(self._blocked)
@@ -113,6 +101,13 @@ class Firewalls:
             *(f"a firewall cannot be read: {error}" for error in self._unreadable),
             *(f"the firewall's chain {name} cannot be changed: {error}" for (_, name), error in self._errors.items()),
         ]
+
+    def _invalidate(self) -> None:
+        self._reconciled = self._fingerprint = None
+
+    def _needs_reconciling(self, request: _Request) -> bool:
+        """Whether the request or the firewalls have changed. May read the firewalls again."""
+        return request != self._reconciled or (not request.is_empty and self._refresh_chains())
 
     def _refresh_chains(self) -> bool:
         """Bring `_chains` up to date. Returns whether they have changed."""
@@ -147,7 +142,7 @@ class Firewalls:
         direct_chains = [chain for chain in self._chains if chain.manager != "firewalld"]
         for chain in direct_chains:
             for opening in wanted:
-                for change in insertions(chain, _missing_rules(chain, opening)):
+                for change in firewall_rules.insertions(chain, _missing_rules(chain, opening)):
                     self._run_change(chain, change)
         obsolete = [(chain, change) for chain in direct_chains for change in _removals(chain, wanted, request)]
         # After a reload, the handles in these changes could belong to foreign rules.
@@ -162,18 +157,16 @@ class Firewalls:
         for_meshes = [each for each in request.openings if each != FOR_CONTAINERS]
         for chain in filter(_is_blocking_firewalld, self._chains):
             # firewall-cmd is slow, and firewalld logs an error when it is asked for a policy that it does not have.
-            if _needs_rules(for_meshes) or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
-                is_alone = not request.foreign_interfaces
-                if error := self._policy.ensure(for_meshes, request.manage, is_alone):
-                    self._errors[chain.program, chain.name] = error
+            has_policy = any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules)
+            if not has_policy and not _needs_rules(for_meshes):
+                continue
+            if error := self._policy.ensure(for_meshes, request.manage, is_alone=not request.foreign_interfaces):
+                self._errors[chain.program, chain.name] = error
 
     def _run_change(self, chain: FilterChain, change: RuleChange) -> None:
         error = _change_directly(change) if change.program == "nft" else _change_iptables(change)
         if error:
             self._errors.setdefault((chain.program, chain.name), error)
-
-    def _chain_error(self, chain: FilterChain) -> str:
-        return self._errors.get((chain.program, chain.name), "")
 
     def _blocked_problem(self, opening: Opening) -> Problem | None:
         per_chain = ((chain, self._commands_for_user(chain, opening)) for chain in self._chains)
@@ -185,14 +178,16 @@ class Firewalls:
         packets = "packets that this host forwards for" if forwards else "DNS queries of"
         senders = "containers" if opening == FOR_CONTAINERS else f"the members on {opening.interface}"
         message = f"the firewall ({names}) drops IPv{opening.family} {packets} {senders}"
-        if errors := "; ".join(dict.fromkeys(error for chain, _ in blockers if (error := self._chain_error(chain)))):
+        chain_errors = (self._errors.get((chain.program, chain.name)) for chain, _ in blockers)
+        if errors := "; ".join(dict.fromkeys(filter(None, chain_errors))):
             message += f": {errors}"
         command_line = " && ".join(dict.fromkeys(command for _, commands in blockers for command in commands))
         return FIREWALL_BLOCKS_MEMBERS.problem(message, commands=command_line)
 
     def _commands_for_user(self, chain: FilterChain, opening: Opening) -> list[str]:
         if chain.manager != "firewalld":
-            return [command for rule in _missing_rules(chain, opening) if (command := command_for_user(chain, rule))]
+            commands = (firewall_rules.command_for_user(chain, rule) for rule in _missing_rules(chain, opening))
+            return [command for command in commands if command]
         return self._policy.commands_for_user(opening) if _is_blocking_firewalld(chain) else []
 
 
@@ -219,13 +214,13 @@ def _is_blocking_firewalld(chain: FilterChain) -> bool:
 
 
 def _missing_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
-    current = {rule.comment for rule in added_rules(chain)}
-    return [rule for rule in needed_rules(chain, opening) if rule.comment not in current]
+    current = {rule.comment for rule in firewall_rules.added_rules(chain)}
+    return [rule for rule in firewall_rules.needed_rules(chain, opening) if rule.comment not in current]
 
 
 def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request) -> Iterator[RuleChange]:
     """The changes that remove smegmesh's obsolete rules from a chain."""
-    needed = {rule.comment for opening in wanted for rule in needed_rules(chain, opening)}
-    for rule in added_rules(chain):
-        if rule.comment not in needed and interface_of(rule) not in request.foreign_interfaces:
-            yield deletion(chain, rule)
+    needed = {rule.comment for opening in wanted for rule in firewall_rules.needed_rules(chain, opening)}
+    for rule in firewall_rules.added_rules(chain):
+        if rule.comment not in needed and firewall_rules.interface_of(rule) not in request.foreign_interfaces:
+            yield firewall_rules.deletion(chain, rule)

@@ -18,16 +18,7 @@ from itertools import islice
 
 from msgspec import Struct
 
-from smeg.edges.gossip.descriptors import (
-    is_backing_off,
-    local_address,
-    remote_address,
-    round_trip,
-    shut_down,
-    source,
-    tcp_info,
-    write_raw_reply,
-)
+from smeg.edges.gossip import descriptors
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
 from smeg.edges.gossip.zmq_sockets import Limits
@@ -58,6 +49,10 @@ class _Connection(Struct):
     curve: bytes = b""
     """The authenticated CURVE key. Like `routing_id`, it is empty until the first message."""
     routing_id: bytes = b""
+
+    def awaits_key_answer(self, info: descriptors.TcpInfo) -> bool:
+        # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the reply must follow.
+        return info.received == len(QUERY) and not self.delivered and info.sent >= GREETING_BYTES
 
 
 class ClosedConnection(Struct, frozen=True):
@@ -124,12 +119,11 @@ class Connections:
         self._non_members: set[int] = set()
         """The open connections that have not authenticated as a member."""
         self._silent = SilentConnections(limits.max_silent_per_address)
-        self._max_open = limits.max_inbound
         self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD_BYTES
         self._limits = limits
         self._non_members_swept_at = self._members_swept_at = -math.inf
         self.key_answer: Callable[[], bytes] = lambda: b""
-        """Builds the reply to a key query."""
+        """Builds the reply to a key query. The owner sets it once it knows its meshes."""
         self.cuts = 0
         self.flooded_by = ""
         """The address that last lost a connection for flooding, at `flooded_at`."""
@@ -169,14 +163,14 @@ class Connections:
     def record_opened(self, descriptor: int, now: float) -> None:
         """Track an accepted connection. If it exceeds a limit, evict a silent one."""
         self.record_closed(descriptor)
-        self._open[descriptor] = _Connection(now, remote_address(descriptor))
-        sender_prefix = source(descriptor)
+        self._open[descriptor] = _Connection(now, descriptors.remote_address(descriptor))
+        sender_prefix = descriptors.source(descriptor)
         self._silent.add(descriptor, sender_prefix)
         self._non_members.add(descriptor)
         if (evicted := self._silent.oldest_over_limit(sender_prefix)) is not None:
             self.flooded_by, self.flooded_at = sender_prefix, now
             self.cut(evicted)
-        elif len(self._open) > self._max_open:
+        elif len(self._open) > self._limits.max_inbound:
             evicted, busiest = self._silent.oldest_of_busiest()
             if self._silent.count(busiest) > FLOOD_THRESHOLD:
                 self.flooded_by, self.flooded_at = busiest, now
@@ -189,7 +183,7 @@ class Connections:
         queue. A message moves its connection to the front."""
         for descriptor in list(islice(self._to_measure, MAX_MEASURED)):
             self._to_measure.move_to_end(descriptor)
-            yield self._open[descriptor].curve, round_trip(descriptor)
+            yield self._open[descriptor].curve, descriptors.round_trip(descriptor)
 
     def record_closed(self, descriptor: int) -> None:
         """Stop tracking a connection. If it was authenticated, `take_closed` will return it."""
@@ -221,12 +215,11 @@ class Connections:
             self._silent.discard(descriptor)
 
     def record_sender(self, descriptor: int, curve: bytes, routing_id: bytes, members: Container[bytes]) -> bool:
-        """Record the key and routing id of a received message. Returns whether it is the connection's first."""
-        connection = self._open.get(descriptor)
-        if connection is None:
+        """Record the key and routing id of a received message. Returns whether they are new for this connection."""
+        if (connection := self._open.get(descriptor)) is None:
             return False
-        is_first = connection.curve != curve or connection.routing_id != routing_id
-        if is_first:
+        is_new_sender = connection.curve != curve or connection.routing_id != routing_id
+        if is_new_sender:
             self._unindex_key(descriptor, connection.curve)
             self._by_key.setdefault(curve, []).append(descriptor)
             self._by_key[curve].sort(key=lambda each: self._open[each].started_at)
@@ -237,7 +230,7 @@ class Connections:
         self._to_measure.move_to_end(descriptor, last=False)
         if descriptor in self._non_members and curve in members:
             self._non_members.remove(descriptor)
-        return is_first
+        return is_new_sender
 
     def set_members(self, members: Container[bytes]) -> None:
         """Demote the connections of former members. Their non-member timeout starts at the last sweep."""
@@ -261,17 +254,18 @@ class Connections:
             self._sweep_connection(descriptor, now)
 
     def _sweep_connection(self, descriptor: int, now: float) -> None:
-        connection, info = self._open[descriptor], tcp_info(descriptor)
+        info = descriptors.tcp_info(descriptor)
         if info is None:
             self.record_closed(descriptor)
-            return
-        # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the reply must follow.
-        is_key_query = info.received == len(QUERY) and not connection.delivered
-        if is_key_query and info.sent >= GREETING_BYTES:
-            write_raw_reply(descriptor, len(QUERY), self.key_answer())
+        elif self._open[descriptor].awaits_key_answer(info):
+            descriptors.write_raw_reply(descriptor, len(QUERY), self.key_answer())
             self._untrack(descriptor)
-            shut_down(descriptor)
-            return
+            descriptors.shut_down(descriptor)
+        else:
+            self._enforce_limits(descriptor, info, now)
+
+    def _enforce_limits(self, descriptor: int, info: descriptors.TcpInfo, now: float) -> None:
+        connection = self._open[descriptor]
         age = now - connection.started_at
         is_buffering = info.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
         is_expired = descriptor in self._non_members and age > self._non_member_timeout(connection, info.round_trip)
@@ -290,20 +284,19 @@ class Connections:
 
     def addresses_lost(self, addresses: Collection[str]) -> None:
         """Close the connections to local addresses that this host has lost. Nothing else would report them dead."""
-        for descriptor in [descriptor for descriptor in self._open if local_address(descriptor) in addresses]:
+        for descriptor in [each for each in self._open if descriptors.local_address(each) in addresses]:
             self.record_closed(descriptor)
-            shut_down(descriptor)
+            descriptors.shut_down(descriptor)
 
     def close_stalled(self, curves: Container[bytes]) -> None:
         """Close the connections of these keys that are in TCP retransmission backoff."""
         for descriptor in [each for each, connection in self._open.items() if connection.curve in curves]:
-            if is_backing_off(descriptor):
+            if descriptors.is_backing_off(descriptor):
                 self.record_closed(descriptor)
-                shut_down(descriptor)
+                descriptors.shut_down(descriptor)
 
     def cut(self, descriptor: int) -> None:
         """Shut a connection down and count it. libzmq sees a close by the remote end."""
-        if self._untrack(descriptor) is None:
-            return
-        self.cuts += 1
-        shut_down(descriptor)
+        if self._untrack(descriptor) is not None:
+            self.cuts += 1
+            descriptors.shut_down(descriptor)

@@ -3,6 +3,8 @@
 The test uses fresh sockets, so it gains nothing from existing NAT or firewall state. TCP works if the CURVE handshake
 succeeds, and UDP works if WireGuard responds to a handshake initiation. An optional ping to the member's mesh address
 shows whether its firewall allows traffic from the tunnel.
+
+Only *proven* endpoints are dialled: those at the address from which the member connects (`proven_endpoints.py`).
 """
 
 from __future__ import annotations
@@ -14,13 +16,12 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 import zmq
-from msgspec import Struct
 
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.frames import MAX_FRAME
-from smeg.edges.gossip.proven_endpoints import ProvenEndpoints, proven_endpoints, read_local_network
+from smeg.edges.gossip.proven_endpoints import ProvenEndpoints, proven_endpoints, read_underlay_view
 from smeg.edges.gossip.zmq_sockets import HANDSHAKE_RTTS, monitor_events, open_monitor
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
@@ -47,22 +48,28 @@ Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 """Maps endpoints to the IP endpoints that are resolved so far, without blocking. The float is the current time."""
 
 
-class DialBackAttempt(Struct):
-    request: m.DialBack
-    gossip: ProvenEndpoints
-    wireguard: ProvenEndpoints
-    deadline: float
-    probe_at: float
-    entropy: bytes
-    """Contains the sender index by which responses to the handshake initiations are recognised."""
-    context: zmq.Context[zmq.Socket[bytes]]
-    dealer: zmq.Socket[bytes]
-    monitor: zmq.Socket[bytes]
-    udp_sockets: dict[socket.AddressFamily, socket.socket]
-    echo: Echo | None
-    tcp_works: bool = False
-    udp_works: bool = False
-    ping_answered: bool = False
+class DialBackAttempt:
+    """One test. Construction opens its sockets and starts dialling."""
+
+    def __init__(self, own_key: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
+        self.request = request
+        self.gossip, self.wireguard = _endpoints_to_test(request, resolve, now)
+        self.echo = Echo(request.ping_address, mark=ROUTINE_TEST_PREFIX) if request.ping_address else None
+        timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
+        self.deadline = now + timeout if self.gossip.endpoints or self.echo is not None else now
+        self.probe_at = now
+        families = {family_of(endpoint.host) for endpoint in self.wireguard.endpoints}
+        self.udp_sockets = {each: underlay_socket(each, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for each in families}
+        self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+        self.dealer = _open_dealer(self.context, own_key, server_key=request.member.certified.curve)
+        self.monitor = open_monitor(self.context, self.dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
+        for endpoint in self.gossip.endpoints:
+            self.dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
+            with suppress(zmq.ZMQError):
+                self.dealer.connect(f"tcp://{endpoint}")
+        self.entropy = os.urandom(ENTROPY_BYTES)
+        """Contains the sender index by which responses to the handshake initiations are recognised."""
+        self.tcp_works = self.udp_works = self.ping_answered = False
 
     def poll(self, now: float) -> m.DialledBack | None:
         """Read responses and resend probes. Returns the result, or None while the test is still running."""
@@ -82,11 +89,13 @@ class DialBackAttempt(Struct):
 
     def _report(self, both_work: bool) -> m.DialledBack:
         request, result = self.request, None
-        # A client publishes no endpoints, so failing to reach it proves nothing.
+        # A failure proves nothing for a client, which publishes no endpoints, or if an untested endpoint may work.
         has_endpoints = request.member.may_be_peer and request.member.record.gossip
-        if both_work or (has_endpoints and self.gossip.conclusive and self.wireguard.conclusive):
-            unpublished = self.gossip.unpublished if both_work else ""
-            result = m.DialBackResult(self.tcp_works, self.udp_works, self.gossip.outside, unpublished)
+        is_failure_conclusive = has_endpoints and self.gossip.conclusive and self.wireguard.conclusive
+        if both_work or is_failure_conclusive:
+            is_off_link = self.gossip.outside
+            address_not_in_record = self.gossip.unpublished if both_work else ""
+            result = m.DialBackResult(self.tcp_works, self.udp_works, is_off_link, address_not_in_record)
         member = request.member.key
         return m.DialledBack(request.mesh, member, request.number, result, self.ping_answered, request.address)
 
@@ -118,32 +127,23 @@ class DialBackAttempt(Struct):
         return False
 
 
-def start_attempt(own_key: Secret, request: m.DialBack, resolve: Resolve, now: float) -> DialBackAttempt:
-    """Open sockets and dial the member's published ports, but only at its source address (`proven_endpoints.py`)."""
-    network, record = read_local_network(), request.member.record
+def _endpoints_to_test(request: m.DialBack, resolve: Resolve, now: float) -> list[ProvenEndpoints]:
+    """The member's gossip endpoints, and then its WireGuard endpoints."""
+    underlay, record = read_underlay_view(), request.member.record
     published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
-    gossip, tunnel = (proven_endpoints(request.address, _resolved(each, resolve, now), network) for each in published)
-    echo = Echo(request.ping_address, mark=ROUTINE_TEST_PREFIX) if request.ping_address else None
-    timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
-    deadline = now + timeout if gossip.endpoints or echo is not None else now
-    families = {family_of(endpoint.host) for endpoint in tunnel.endpoints}
-    udp = {each: underlay_socket(each, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for each in families}
-    context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+    return [proven_endpoints(request.address, _resolved(each, resolve, now), underlay) for each in published]
+
+
+def _open_dealer(context: zmq.Context[zmq.Socket[bytes]], own_key: Secret, server_key: bytes) -> zmq.Socket[bytes]:
     dealer = context.socket(zmq.DEALER)
     dealer.setsockopt(zmq.LINGER, 0)
     # Nothing reads what the member sends, and libzmq would keep it in memory.
     dealer.setsockopt(zmq.MAXMSGSIZE, MAX_FRAME)
     dealer.setsockopt(zmq.RCVHWM, 1)
-    dealer.setsockopt(zmq.CURVE_SERVERKEY, request.member.certified.curve)
+    dealer.setsockopt(zmq.CURVE_SERVERKEY, server_key)
     dealer.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(own_key))
     dealer.setsockopt(zmq.CURVE_SECRETKEY, own_key.reveal())
-    monitor = open_monitor(context, dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
-    for endpoint in gossip.endpoints:
-        dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
-        with suppress(zmq.ZMQError):
-            dealer.connect(f"tcp://{endpoint}")
-    entropy = os.urandom(ENTROPY_BYTES)
-    return DialBackAttempt(request, gossip, tunnel, deadline, now, entropy, context, dealer, monitor, udp, echo)
+    return dealer
 
 
 class DialBacks:
@@ -154,7 +154,7 @@ class DialBacks:
 
     def begin(self, request: m.DialBack, resolve: Resolve, now: float) -> None:
         if len(self._attempts) < MAX_DIAL_BACKS:
-            self._attempts.append(start_attempt(self._own_key, request, resolve, now))
+            self._attempts.append(DialBackAttempt(self._own_key, request, resolve, now))
 
     def poll(self, schedule: Schedule) -> list[m.DialledBack]:
         """Advance all attempts. Closes the finished ones and returns their results."""

@@ -9,9 +9,9 @@ key.
 from __future__ import annotations
 
 import contextlib
-import random
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import count
+from random import Random
 
 import zmq
 
@@ -49,12 +49,7 @@ class Dialler:
     """Owns the outbound connections, and appends their events to `events`. Times are monotonic seconds."""
 
     def __init__(
-        self,
-        context: zmq.Context[zmq.Socket[bytes]],
-        curve: Secret,
-        limits: Limits,
-        rng: random.Random,
-        events: list[Event],
+        self, context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits, rng: Random, events: list[Event]
     ) -> None:
         self._limits = limits
         self._user_timeout = limits.user_timeout
@@ -82,7 +77,6 @@ class Dialler:
         return curve in self._targets
 
     def __iter__(self) -> Iterator[bytes]:
-        """The keys that are dialled."""
         return iter(self._targets)
 
     def count_established(self) -> int:
@@ -98,7 +92,7 @@ class Dialler:
         is_dialled = curve in self._targets
         target = self._add_or_update_target(curve, endpoints, now)
         if target is not None and not is_dialled:
-            self._try_next(target, now)
+            self._connect(target, target.next_endpoint, now)
 
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
@@ -109,10 +103,7 @@ class Dialler:
         if target is None:
             return ()
         if target.attempt is None:
-            if first is None:
-                self._try_next(target, now)
-            else:
-                self._connect(target, self._new_attempt(first, target, now, is_redial=True), now)
+            self._connect(target, first or target.next_endpoint, now, is_redial=first is not None)
         return target.endpoints
 
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
@@ -174,7 +165,7 @@ class Dialler:
             target.wanted_at = now
             if distinct and distinct != target.endpoints:
                 target.endpoints = distinct
-                # The end of a regular attempt advances `position`, so -1 makes the first endpoint the next.
+                # The failure of a regular attempt advances `position`, so -1 makes the first endpoint the next.
                 target.position = -1 if target.attempt and not target.attempt.is_redial else 0
                 target.retry_at = min(target.retry_at, now + self._jittered(self._limits.min_backoff))
         elif distinct and len(self._targets) >= self._limits.max_outbound:
@@ -230,15 +221,19 @@ class Dialler:
     def read_monitor(self, now: float) -> None:
         for event in monitor_events(self.monitor, self._limits.batch * 4):
             if event.kind in (zmq.EVENT_CLOSED, zmq.EVENT_CONNECTED):
-                newer_attempts = self._connecting.pop(event.endpoint, 1) - 1
-                if newer_attempts:
-                    self._connecting[event.endpoint] = newer_attempts
-                    if event.kind == zmq.EVENT_CLOSED:
-                        # This closes an abandoned attempt. It must not count as a refusal of the current one.
-                        continue
+                is_of_abandoned_attempt = self._settle_oldest_connect(event.endpoint)
+                if is_of_abandoned_attempt and event.kind == zmq.EVENT_CLOSED:
+                    continue  # It must not count as a refusal of the current attempt.
             target = self._by_address.get(event.endpoint)
             if target and target.attempt:
                 self._handle_event(target, target.attempt, event, now)
+
+    def _settle_oldest_connect(self, address: str) -> bool:
+        """Record that libzmq has reported the outcome of a connect. Returns whether newer ones are still pending."""
+        pending = self._connecting.pop(address, 0)
+        if pending > 1:
+            self._connecting[address] = pending - 1
+        return pending > 1
 
     def _handle_event(self, target: Target, attempt: Attempt, event: MonitorEvent, now: float) -> None:
         # Until this attempt's start is reported, a close event may be a late one of the previous attempt.
@@ -285,29 +280,27 @@ class Dialler:
             if now >= target.wanted_at + self._limits.idle_timeout:
                 del self._targets[target.curve]
             else:
-                self._try_next(target, now)
+                self._connect(target, target.next_endpoint, now)
         elif attempt.answered_at is not None:
             self._events.append(ClosedIdle(target.curve, attempt.endpoint))
             self._disconnect(self._targets.pop(target.curve))
         else:
-            keeps_waiting = target.extend_timeout(attempt)
-            if keeps_waiting:
+            is_extended = target.extend_timeout(attempt)
+            if is_extended and target.endpoints == (attempt.endpoint,):  # Keep waiting, as no failover is possible.
                 self._events.append(ConnectFailed(target.curve, attempt.endpoint, attempt.timeout_reason()))
             else:
                 self._fail(target, attempt, attempt.timeout_reason(), now)
 
-    def _try_next(self, target: Target, now: float) -> None:
-        self._connect(target, self._new_attempt(target.next_endpoint, target, now), now)
-
-    def _new_attempt(self, endpoint: Endpoint, target: Target, now: float, is_redial: bool = False) -> Attempt:
+    def _new_attempt(self, target: Target, endpoint: Endpoint, now: float, is_redial: bool) -> Attempt:
         # libzmq reserves the routing ids that begin with a zero byte.
         routing_id = b"\x01" + next(self._routing_ids).to_bytes(8, "big")
-        timeout = target.connect_timeout(self._limits)
-        return Attempt(
-            routing_id, endpoint, f"tcp://{endpoint}", now, timeout, is_redial, timeout_factor=target.timeout_factor
-        )
+        attempt = Attempt(routing_id, endpoint, address=f"tcp://{endpoint}", started_at=now, is_redial=is_redial)
+        attempt.connect_timeout = target.connect_timeout(self._limits)
+        attempt.timeout_factor = target.timeout_factor
+        return attempt
 
-    def _connect(self, target: Target, attempt: Attempt, now: float) -> None:
+    def _connect(self, target: Target, endpoint: Endpoint, now: float, is_redial: bool = False) -> None:
+        attempt = self._new_attempt(target, endpoint, now, is_redial)
         if not self.may_dial(target.curve):
             del self._targets[target.curve]
             return
@@ -339,16 +332,17 @@ class Dialler:
             self._fail(target, attempt, Reason.CLOSED, now)
 
     def _fail(self, target: Target, attempt: Attempt, reason: Reason, now: float) -> None:
+        if not attempt.is_redial:
+            target.position += 1
         self._end_and_back_off(target, attempt, ConnectFailed(target.curve, attempt.endpoint, reason), now)
 
     def _end_and_back_off(self, target: Target, attempt: Attempt, event: Event, now: float) -> None:
-        """End the attempt and go on to the next endpoint, or wait when all of them have been tried."""
+        """End the attempt and schedule the next. The wait grows after each full round of the endpoints."""
         self._events.append(event)
         self._disconnect(target)
         if attempt.is_redial:
             target.retry_at = max(target.retry_at, now + self._jittered(self._limits.min_backoff))
             return
-        target.position += 1
         target.failures += 1
         rounds, failures_in_round = divmod(target.failures, len(target.endpoints))
         wait = self._limits.min_backoff
@@ -364,9 +358,6 @@ class Dialler:
         if lifetime >= self._limits.stable_after:
             target.failures = 0
         target.wanted_at = now
-        if not attempt.is_redial:
-            # `_end_and_back_off` advances `position` again.
-            target.position -= 1
         self._end_and_back_off(target, attempt, Disconnected(target.curve, attempt.endpoint), now)
 
     def _disconnect(self, target: Target) -> None:

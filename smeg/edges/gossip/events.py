@@ -86,13 +86,5 @@ class AddressReported(Struct, frozen=True):
     address: bytes
 
 
-Event = (
-    TcpConnected
-    | InboundOpened
-    | Connected
-    | Disconnected
-    | InboundClosed
-    | ClosedIdle
-    | ConnectFailed
-    | AddressReported
-)
+_OutboundEvent = TcpConnected | Connected | Disconnected | ClosedIdle | ConnectFailed | AddressReported
+Event = _OutboundEvent | InboundOpened | InboundClosed

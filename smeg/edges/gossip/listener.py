@@ -10,7 +10,8 @@ import errno
 import os
 import socket
 from collections import Counter
-from ipaddress import IPv4Address, ip_address
+from collections.abc import Callable
+from ipaddress import ip_address
 
 import zmq
 
@@ -56,12 +57,7 @@ class Listener:
     """
 
     def __init__(
-        self,
-        context: zmq.Context[zmq.Socket[bytes]],
-        curve: Secret,
-        address: str,
-        port: int,
-        limits: Limits,
+        self, context: zmq.Context[zmq.Socket[bytes]], curve: Secret, address: str, port: int, limits: Limits
     ) -> None:
         self._pause_problems: dict[str, Problem] = {}
         """The problems that keep connections from being accepted, by code."""
@@ -77,7 +73,7 @@ class Listener:
         self._previous_endpoint: str | None = None
         """The previous endpoint, while it is still bound after `move`."""
         self._paused_until: float | None = None
-        self.port = int(self._endpoint.rpartition(":")[2])
+        self.port = _port_of(self._endpoint)
 
     def _bind(self, address: str, port: int) -> str:
         """Bind the socket. Returns libzmq's name of the endpoint, by which it can be unbound and bound again."""
@@ -94,23 +90,24 @@ class Listener:
         raise AssertionError("the last host either binds or raises")
 
     def move(self, address: str, port: int) -> None:
-        """Rebind to this address and port. On failure, raises `LocalError` and changes nothing.
+        """Rebind to a different address or port. On failure, raises `LocalError` and changes nothing.
 
         Unbinding closes an endpoint's connections. So if only the port changes, the previous port stays bound, and
         members can learn the new port over their existing connections.
         """
-        previous, only_port_changes = self._endpoint, address == self._address and port != 0
-        if only_port_changes and self._previous_endpoint is not None and self._previous_endpoint.endswith(f":{port}"):
+        old_endpoint, only_port_changes = self._endpoint, address == self._address and port != 0
+        if only_port_changes and self._previous_endpoint is not None and _port_of(self._previous_endpoint) == port:
             self._endpoint, self._previous_endpoint = self._previous_endpoint, None
         else:
             self._endpoint = self._bind(address, port)
-        self._unbind_previous()
-        # During a pause, the previous endpoint is already unbound.
-        self._previous_endpoint = previous if self._paused_until is None else None
-        if not only_port_changes:
             self._unbind_previous()
-        self._resume()
-        self._address, self.port = address, int(self._endpoint.rpartition(":")[2])
+        if self._paused_until is not None:
+            self._resume()  # The pause has already unbound the old endpoint.
+        elif only_port_changes:
+            self._previous_endpoint = old_endpoint
+        else:
+            self.socket.unbind(old_endpoint)
+        self._address, self.port = address, _port_of(self._endpoint)
 
     def _unbind_previous(self) -> None:
         if self._previous_endpoint is not None:
@@ -154,8 +151,8 @@ class Listener:
     def act(self, schedule: Schedule) -> None:
         """Sweep the connections, update the problems, and resume accepting when a pause is over."""
         self.connections.sweep(schedule)
-        self._update_flood_problem(schedule)
-        self._update_full_problem(schedule)
+        self._flood_problem = _hold(self._flood_problem, self.connections.flooded_at, self._describe_flood, schedule)
+        self._full_problem = _hold(self._full_problem, self.connections.full_at, self._describe_full, schedule)
         if schedule.is_due(self._paused_until):
             try:
                 self.socket.bind(self._endpoint)
@@ -164,25 +161,27 @@ class Listener:
             else:
                 self._resume()
 
-    def _update_flood_problem(self, schedule: Schedule) -> None:
-        ends_at = self.connections.flooded_at + PROBLEM_HOLD_SECONDS
-        if self._flood_problem is None and schedule.now < ends_at:
-            source = self.connections.flooded_by
-            message = f"{source} holds many idle connections to port {self.port}"
-            self._flood_problem = IDLE_CONNECTIONS.problem(message)
-        if self._flood_problem is not None and schedule.is_due(ends_at):
-            self._flood_problem = None
+    def _describe_flood(self) -> Problem:
+        message = f"{self.connections.flooded_by} holds many idle connections to port {self.port}"
+        return IDLE_CONNECTIONS.problem(message)
 
-    def _update_full_problem(self, schedule: Schedule) -> None:
-        ends_at, max_inbound = self.connections.full_at + PROBLEM_HOLD_SECONDS, self._limits.max_inbound
-        if self._full_problem is None and schedule.now < ends_at:
-            message = (
-                f"nodes are refused at port {self.port}, because the limit of {max_inbound} connections is reached"
-            )
-            remedy = "files" if max_inbound < Limits().max_inbound else DEFAULT_REMEDY
-            self._full_problem = CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
-        if self._full_problem is not None and schedule.is_due(ends_at):
-            self._full_problem = None
+    def _describe_full(self) -> Problem:
+        max_inbound = self._limits.max_inbound
+        message = f"nodes are refused at port {self.port}, because the limit of {max_inbound} connections is reached"
+        remedy = "files" if max_inbound < Limits().max_inbound else DEFAULT_REMEDY
+        return CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
+
+
+def _hold(held: Problem | None, cut_at: float, describe: Callable[[], Problem], schedule: Schedule) -> Problem | None:
+    """The problem to report: the first one described, until `PROBLEM_HOLD_SECONDS` after the last eviction."""
+    ends_at = cut_at + PROBLEM_HOLD_SECONDS
+    if held is None and schedule.now < ends_at:
+        held = describe()
+    return None if held is None or schedule.is_due(ends_at) else held
+
+
+def _port_of(endpoint: str) -> int:
+    return int(endpoint.rpartition(":")[2])
 
 
 def _clamp_mss(descriptor: int) -> None:
@@ -193,10 +192,9 @@ def _clamp_mss(descriptor: int) -> None:
 
 def _canonical_address(address: str) -> str:
     try:
-        parsed = ip_address(address)
+        return str(ip_address(address))
     except ValueError as error:
         raise CANNOT_LISTEN.error(f"{address!r} is not an address", "address") from error
-    return str(IPv4Address(parsed)) if parsed.version == 4 else str(parsed)
 
 
 def _bind_error(error: zmq.ZMQError, address: str, port: int) -> LocalError:

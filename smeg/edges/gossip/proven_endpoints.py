@@ -22,7 +22,7 @@ from smeg.edges.underlay.addresses import has_route, leads_into_mesh
 from smeg.public_addresses import is_public
 
 
-class LocalNetwork(Struct, frozen=True):
+class UnderlayView(Struct, frozen=True):
     links: LocalNetworks
     is_routed: Callable[[Endpoint], bool]
     """Whether the kernel has a route to an endpoint."""
@@ -30,8 +30,8 @@ class LocalNetwork(Struct, frozen=True):
     """Whether the route to an address leads through a mesh."""
 
 
-def read_local_network() -> LocalNetwork:
-    return LocalNetwork(read_local_networks(), has_route, leads_into_mesh)
+def read_underlay_view() -> UnderlayView:
+    return UnderlayView(read_local_networks(), has_route, leads_into_mesh)
 
 
 class ProvenEndpoints(Struct, frozen=True):
@@ -44,33 +44,30 @@ class ProvenEndpoints(Struct, frozen=True):
     """The address of `endpoints`, if the member does not publish it."""
 
 
-def proven_endpoints(address: str, published: Iterable[Endpoint], network: LocalNetwork) -> ProvenEndpoints:
+def proven_endpoints(address: str, published: Iterable[Endpoint], network: UnderlayView) -> ProvenEndpoints:
     """Select from `published` for a member that connects from `address`."""
     candidates, source = tuple(published), parse_address(address)
     if source is None or not _is_other_host(source, network):
         return ProvenEndpoints((), conclusive=False, outside=False)
     endpoints = tuple(endpoint for endpoint in candidates if _is_proven_by(endpoint.host, source, network))
     unproven = [endpoint for endpoint in candidates if endpoint not in endpoints]
-    if endpoints:
-        # A host rarely connects over both IP versions. Assume that its firewall treats both alike.
-        unproven = [endpoint for endpoint in unproven if not _is_other_family(endpoint.host, source)]
-    may_be_elsewhere = any(_may_lead_to_member(endpoint, network) for endpoint in unproven)
     if not endpoints:
         # The member is behind a NAT, so it counts as outside even if its router is on-link.
-        at_source = dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in candidates)
-        return ProvenEndpoints(tuple(at_source), not may_be_elsewhere, outside=True, unpublished=str(source))
-    return ProvenEndpoints(endpoints, not may_be_elsewhere, not network.links.is_on_link(str(source)))
+        at_source = tuple(dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in candidates))
+        conclusive = not any(_may_lead_to_member(endpoint, network) for endpoint in unproven)
+        return ProvenEndpoints(at_source, conclusive, outside=True, unpublished=str(source))
+    # A host rarely connects over both IP versions. Assume that its firewall treats both alike.
+    same_family = (endpoint for endpoint in unproven if not _is_other_family(endpoint.host, source))
+    conclusive = not any(_may_lead_to_member(endpoint, network) for endpoint in same_family)
+    return ProvenEndpoints(endpoints, conclusive, outside=not network.links.is_on_link(str(source)))
 
 
-def _is_proven_by(host: str, source: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
+def _is_proven_by(host: str, source: IPv4Address | IPv6Address, network: UnderlayView) -> bool:
     if host == str(source) or source.version == 4:
         return host == str(source)
     address = parse_address(host)
-    return (
-        address is not None
-        and _is_other_host(address, network)
-        and address in IPv6Network((int(source) >> 64 << 64, 64))
-    )
+    subnet = IPv6Network((int(source), 64), strict=False)
+    return address is not None and _is_other_host(address, network) and address in subnet
 
 
 def _is_other_family(host: str, source: IPv4Address | IPv6Address) -> bool:
@@ -78,7 +75,7 @@ def _is_other_family(host: str, source: IPv4Address | IPv6Address) -> bool:
     return address is not None and address.version != source.version
 
 
-def _may_lead_to_member(endpoint: Endpoint, network: LocalNetwork) -> bool:
+def _may_lead_to_member(endpoint: Endpoint, network: UnderlayView) -> bool:
     """Whether a member that connects from another address might be reachable here: the endpoint is an unresolved name,
     or a routable public address. A private address would be behind the NAT."""
     try:
@@ -87,7 +84,7 @@ def _may_lead_to_member(endpoint: Endpoint, network: LocalNetwork) -> bool:
         return True
 
 
-def _is_other_host(address: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
+def _is_other_host(address: IPv4Address | IPv6Address, network: UnderlayView) -> bool:
     """Whether the address belongs to another host, and is not in a mesh."""
     is_special = address.is_loopback or address.is_link_local or address.is_unspecified or address.is_multicast
     return not is_special and not network.links.is_own(str(address)) and not network.in_mesh(str(address))

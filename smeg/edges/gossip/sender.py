@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict
 from collections.abc import Iterable, Sequence
+from enum import StrEnum
 
 import zmq
 
@@ -18,6 +19,12 @@ from smeg.edges.gossip.zmq_sockets import NO_WAIT, Limits
 from smeg.errors import RemoteError
 
 _MORE_FOLLOWS = NO_WAIT | int(zmq.SNDMORE)
+
+
+class _DropReason(StrEnum):
+    RECEIVER_RATE = "receiver-rate"
+    NO_CONNECTION = "no-connection"
+    QUEUE_FULL = "queue-full"
 
 
 class Sender:
@@ -61,8 +68,7 @@ class Sender:
             return 0
         sent = 0
         for curve in curves:
-            drop_reason = self._send(curve, parts, len(payload), now)
-            if drop_reason:
+            if drop_reason := self._send(curve, parts, now):
                 self._counts[f"dropped-{drop_reason}"] += 1
             else:
                 sent += 1
@@ -72,17 +78,16 @@ class Sender:
     def send_over_each(
         self, curve: bytes, inbound: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float
     ) -> None:
-        """Send a message over the outbound connection to `curve` and over each routing id in `inbound`."""
+        """Send a message over the outbound connection to `curve` and over each routing id in `inbound`. Raises
+        `RemoteError` if the message is malformed."""
         connections = [(self._server, routing_id) for routing_id in inbound]
         if (outbound_id := self._dialler.routing_id(curve)) is not None:
             self._dialler.mark_used(outbound_id, now)
             connections.append((self._dialler.socket, outbound_id))
         parts = pack(mesh, channel, payload)
         for socket, routing_id in connections:
-            if not self._rate_limiter.take(curve, channel, len(payload), now):
-                self._counts["dropped-receiver-rate"] += 1
-                continue
-            drop_reason = _try_send(socket, routing_id, parts)
+            is_within_rate = self._rate_limiter.take(curve, channel, len(payload), now)
+            drop_reason = _try_send(socket, routing_id, parts) if is_within_rate else _DropReason.RECEIVER_RATE
             if drop_reason:
                 self._counts[f"dropped-{drop_reason}"] += 1
             else:
@@ -92,24 +97,22 @@ class Sender:
         """Reply on an inbound connection, ignoring errors."""
         _try_send(self._server, routing_id, parts)
 
-    def _send(self, curve: bytes, parts: list[bytes], size: int, now: float) -> str:
-        """Returns the drop reason, or an empty string on success."""
-        if not self._rate_limiter.take(curve, parts[1], size, now):
-            return "receiver-rate"
+    def _send(self, curve: bytes, parts: list[bytes], now: float) -> _DropReason | None:
+        _, channel, payload = parts
+        if not self._rate_limiter.take(curve, channel, len(payload), now):
+            return _DropReason.RECEIVER_RATE
         if (routing_id := self._dialler.routing_id(curve)) is not None:
             self._dialler.mark_used(routing_id, now)
             return _try_send(self._dialler.socket, routing_id, parts)
-        routing_id = self._inbound.get(curve)
-        if routing_id is None:
-            return "no-connection"
+        if (routing_id := self._inbound.get(curve)) is None:
+            return _DropReason.NO_CONNECTION
         drop_reason = _try_send(self._server, routing_id, parts)
-        if drop_reason == "no-connection":
+        if drop_reason is _DropReason.NO_CONNECTION:
             del self._inbound[curve]
         return drop_reason
 
 
-def _try_send(socket: zmq.Socket[bytes], routing_id: bytes, parts: Sequence[bytes]) -> str:
-    """Returns the drop reason, or an empty string on success."""
+def _try_send(socket: zmq.Socket[bytes], routing_id: bytes, parts: Sequence[bytes]) -> _DropReason | None:
     mesh, channel, payload = parts
     try:
         # A ROUTER refuses a message at its first frame, or not at all.
@@ -118,8 +121,8 @@ def _try_send(socket: zmq.Socket[bytes], routing_id: bytes, parts: Sequence[byte
         socket.send(channel, _MORE_FOLLOWS)
         socket.send(payload, NO_WAIT)
     except zmq.Again:
-        return "queue-full"
+        return _DropReason.QUEUE_FULL
     except zmq.ZMQError:
         # EHOSTUNREACH: the connection behind this routing id is gone.
-        return "no-connection"
-    return ""
+        return _DropReason.NO_CONNECTION
+    return None

@@ -17,7 +17,8 @@ RETRY_REPORT_TIMEOUT = 0.02
 
 
 class Attempt(Struct):
-    """One `connect`, until it fails or its connection is closed. Times are monotonic seconds."""
+    """One `connect`, until it fails or its connection is closed. Times are monotonic seconds. Its steps set, in order,
+    `has_started`, then `failed_at` or else `descriptor`, then `handshake_done`, and finally `answered_at`."""
 
     routing_id: bytes
     endpoint: Endpoint
@@ -103,12 +104,12 @@ class Target(Struct):
 
     def extend_timeout(self, attempt: Attempt) -> bool:
         """Raise the handshake timeout after `attempt` has timed out: a host that accepted the connection may be
-        overloaded, and reconnecting adds load. Returns whether to keep waiting: only if it is the sole endpoint."""
+        overloaded, and reconnecting adds load. Returns whether the attempt's timeout has grown."""
         if attempt.descriptor is None:
             return False
-        previous_factor, self.timeout_factor = attempt.timeout_factor, handshake_factor(self.timeout_factor)
-        attempt.timeout_factor = self.timeout_factor
-        return self.endpoints == (attempt.endpoint,) and attempt.timeout_factor > previous_factor
+        previous_factor = attempt.timeout_factor
+        attempt.timeout_factor = self.timeout_factor = handshake_factor(self.timeout_factor)
+        return attempt.timeout_factor > previous_factor
 
     def mark_answered(self, attempt: Attempt, now: float) -> None:
         """Record that the hello was answered. The next attempt will start at this endpoint."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import random
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Container, Iterable
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 
 import zmq
 from msgspec import Struct
@@ -66,6 +66,10 @@ class Inbound(Struct, frozen=True):
     """Set only during a backlog: when the connection last received data or, if closed, when the backlog began."""
 
 
+_Handler = Callable[[zmq.Frame, list[bytes], float], Inbound | None]
+"""Takes a message's frames and the time. Returns None for a hello or its reply. Raises `RemoteError` to drop it."""
+
+
 class Batch(Struct, frozen=True):
     messages: tuple[Inbound, ...]
     events: tuple[Event, ...]
@@ -77,21 +81,18 @@ class Transport:
     """Sends and receives gossip. First `admit` the members. Then call `receive` when the descriptor is readable, and
     `act` after any change.
 
-    The constructor takes this node's secret CURVE key; any other `curve` is a remote node's public key. It binds to
-    `address` (an IP address or `*`) and `port`, or raises `LocalError`. Port 0 picks a free one, stored in the
-    attribute `port`. Times are monotonic seconds.
+    Nodes are identified by their public CURVE key, `curve`. Times are monotonic seconds.
     """
 
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
+        """Bind to `address` (an IP address or `*`) with this node's secret key, or raise `LocalError`. Port 0 picks a
+        free one, which is stored in `self.port`."""
         self._limits = limits
         self._public_key = x25519_public(curve)
         self._counts: Counter[str] = Counter()
         self._events: list[Event] = []
-        self._policy = AccessPolicy(
-            TokenBucket(limits.non_member_handshakes_rate, limits.non_member_handshakes_burst),
-            limits.max_inbound,
-            limits.max_non_member_connections,
-        )
+        non_member_handshakes = TokenBucket(limits.non_member_handshakes_rate, limits.non_member_handshakes_burst)
+        self._policy = AccessPolicy(non_member_handshakes, limits.max_inbound, limits.max_non_member_connections)
         self._now = 0.0
         """The time of the last `receive` or `act`."""
         self._backlog_since: float | None = None
@@ -139,7 +140,7 @@ class Transport:
         if len(curve) != KEY_BYTES:
             raise LocalError("bad-key", f"a CURVE key has {KEY_BYTES} bytes, this has {len(curve)}")
         self._dialler.dial(curve, endpoints, now)
-        self._mark_routers_for_check()
+        self._recheck_routers()
 
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
@@ -147,7 +148,7 @@ class Transport:
         """Like `dial`, but ignore the backoff, and try `first` first if given. A running attempt continues. Returns the
         usable endpoints, in the canonical form that events use."""
         usable = self._dialler.redial(curve, endpoints, first, now)
-        self._mark_routers_for_check()
+        self._recheck_routers()
         return usable
 
     def dialled(self) -> tuple[bytes, ...]:
@@ -157,21 +158,19 @@ class Transport:
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         self._dialler.moved(curve, endpoints, now)
-        self._mark_routers_for_check()
+        self._recheck_routers()
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """Redial outbound and close inbound connections on lost local addresses. TCP would take long to notice."""
         self._dialler.addresses_lost(addresses, now)
         self._listener.connections.addresses_lost(addresses)
         self._read_listener_monitor(now)
-        self._poller.recheck(self._listener.monitor, self._dialler.monitor)
-        self._mark_routers_for_check()
+        self._recheck_routers(self._listener.monitor, self._dialler.monitor)
 
     def reset_backoff(self, now: float) -> None:
         """Promptly redial every key that has no connection."""
         self._dialler.reset_backoff(now)
-        self._poller.recheck(self._dialler.monitor)
-        self._mark_routers_for_check()
+        self._recheck_routers(self._dialler.monitor)
 
     def close_stalled(self, curves: Collection[bytes], now: float) -> None:
         """Close the connections with these keys that are in TCP retransmission backoff, and redial the outbound ones.
@@ -181,20 +180,18 @@ class Transport:
         self._dialler.redial_stalled(curves, now)
         self._listener.connections.close_stalled(curves)
         self._read_listener_monitor(now)
-        self._poller.recheck(self._listener.monitor, self._dialler.monitor)
-        self._mark_routers_for_check()
+        self._recheck_routers(self._listener.monitor, self._dialler.monitor)
 
     def listen(self, address: str, port: int) -> None:
         """Rebind to another address and port. On failure, raises `LocalError` and changes nothing."""
         self._listener.move(address, port)
         self.port = self._listener.port
-        self._mark_routers_for_check()
+        self._recheck_routers()
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Apply these TCP keepalive times to outbound connections."""
         self._dialler.set_keepalive(limits, now)
-        self._poller.recheck(self._dialler.monitor)
-        self._mark_routers_for_check()
+        self._recheck_routers(self._dialler.monitor)
 
     def reaches(self, curve: bytes) -> bool:
         return self._sender.reaches(curve)
@@ -215,14 +212,14 @@ class Transport:
     def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
         """Send one message to several keys. Returns for how many it was queued."""
         sent = self._sender.spread(curves, mesh, channel, payload, self._now)
-        self._mark_routers_for_check()
+        self._recheck_routers()
         return sent
 
     def send_on_all_connections(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
         """Like `send`, but over every connection with this key. Cloned daemons may share a key."""
         inbound = self._listener.connections.routing_ids(curve)
-        self._sender.send_over_each(curve, inbound, mesh, channel, payload, self._now)
-        self._mark_routers_for_check()
+        self._sender.send_over_each(curve, inbound, mesh=mesh, channel=channel, payload=payload, now=self._now)
+        self._recheck_routers()
 
     def receive(self, now: float) -> Batch:
         """Read a limited number of messages from each socket, and answer handshakes. Never waits."""
@@ -236,12 +233,12 @@ class Transport:
             self._zap.serve(now, self._limits.batch)
             self._zap.renew_socket(self._poller, now)
         if listener.socket in ready:
-            self._read_listener(now, messages)
+            messages += self._read_messages(listener.socket, self._handle_from_listener)
         if dialler.monitor in ready:
             dialler.read_monitor(now)
-            self._mark_routers_for_check()
+            self._recheck_routers()
         if dialler.socket in ready:
-            self._read_dialler(now, messages)
+            messages += self._read_messages(dialler.socket, self._handle_from_dialler)
         has_more = self.pending()
         if not has_more:
             self._backlog_since = None
@@ -263,8 +260,7 @@ class Transport:
         self._listener.act(schedule)
         self._dialler.act(schedule)
         if schedule.acted:
-            self._poller.recheck(self._dialler.monitor)
-            self._mark_routers_for_check()
+            self._recheck_routers(self._dialler.monitor)
         return self._take_events()
 
     def rtts(self) -> dict[bytes, RoundTrip]:
@@ -289,9 +285,9 @@ class Transport:
         self._poller.close()
         self._context.destroy(linger=0)
 
-    def _mark_routers_for_check(self) -> None:
+    def _recheck_routers(self, *monitors: zmq.Socket[bytes]) -> None:
         """Any call on a ZeroMQ socket may consume its edge-triggered wake-up, so the poller must look again."""
-        self._poller.recheck(self._listener.socket, self._dialler.socket)
+        self._poller.recheck(self._listener.socket, self._dialler.socket, *monitors)
 
     def _take_events(self) -> tuple[Event, ...]:
         events = tuple(self._events)
@@ -310,35 +306,38 @@ class Transport:
             else:
                 self._events.append(InboundClosed(closed.curve))
 
-    def _read_listener(self, now: float, messages: list[Inbound]) -> None:
-        socket, connections = self._listener.socket, self._listener.connections
+    def _read_messages(self, socket: zmq.Socket[bytes], handle: _Handler) -> Iterator[Inbound]:
         for _ in range(self._limits.batch):
-            message = self._poller.take_message(socket)
-            if message is None:
-                break
-            head, parts = message
-            descriptor = self._inbound_descriptor(head, now)
-            connections.record_delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
+            if (received := self._poller.take_message(socket)) is None:
+                return
             try:
-                curve = authenticated_key(head)
-                is_first_message = connections.record_sender(descriptor, curve, head.bytes, self._policy.members)
-                if is_first_message:
-                    self._events.append(InboundOpened(curve, round_trip(descriptor)))
-                    # The link works again, so do not leave messages on an outbound connection that is stale.
-                    self._dialler.redial_stalled((curve,), now)
-                    self._dialler.connected_from(curve, peer_address(head), now)
-                    self._poller.recheck(self._dialler.monitor, self._dialler.socket)
-                frames = parse(parts)
-                self._filter.check_inbound(curve, frames.channel, len(frames.payload), now)
+                if (message := handle(*received, self._now)) is not None:
+                    yield message
             except RemoteError as error:
                 self._counts[f"dropped-{error.problem.code}"] += 1
-                continue
-            if descriptor in connections:
-                self._sender.use_inbound(curve, head.bytes)
-            if frames.channel == HELLO:
-                self._sender.answer(head.bytes, hello_answer(peer_address(head)))
-            else:
-                self._deliver(curve, frames, head, messages, descriptor)
+
+    def _handle_from_listener(self, head: zmq.Frame, parts: list[bytes], now: float) -> Inbound | None:
+        connections, descriptor = self._listener.connections, self._inbound_descriptor(head, now)
+        connections.record_delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
+        curve = authenticated_key(head)
+        is_new_sender = connections.record_sender(descriptor, curve, head.bytes, self._policy.members)
+        if is_new_sender:
+            self._handle_new_sender(curve, descriptor, peer_address(head), now)
+        frames = parse(parts)
+        self._filter.check_inbound(curve, frames.channel, len(frames.payload), now)
+        if descriptor in connections:
+            self._sender.use_inbound(curve, head.bytes)
+        if frames.channel == HELLO:
+            self._sender.answer(head.bytes, hello_answer(peer_address(head)))
+            return None
+        return self._accept(curve, frames, head, descriptor)
+
+    def _handle_new_sender(self, curve: bytes, descriptor: int, address: str, now: float) -> None:
+        self._events.append(InboundOpened(curve, round_trip(descriptor)))
+        # The link works again, so do not leave messages on an outbound connection that is stale.
+        self._dialler.redial_stalled((curve,), now)
+        self._dialler.connected_from(curve, address, now)
+        self._poller.recheck(self._dialler.monitor, self._dialler.socket)
 
     def _inbound_descriptor(self, head: zmq.Frame, now: float) -> int:
         """The descriptor of the inbound connection on which a message came, or `_CLOSED_DESCRIPTOR`."""
@@ -350,30 +349,19 @@ class Transport:
         self._poller.recheck(self._listener.monitor)
         return descriptor if connections.is_from(descriptor, address) else _CLOSED_DESCRIPTOR
 
-    def _read_dialler(self, now: float, messages: list[Inbound]) -> None:
-        socket, dialler = self._dialler.socket, self._dialler
-        for _ in range(self._limits.batch):
-            message = self._poller.take_message(socket)
-            if message is None:
-                break
-            head, parts = message
-            routing_id = head.bytes
-            try:
-                curve = dialler.key_of(routing_id)
-                frames = parse(parts)
-                self._filter.check_outbound(curve, frames.channel, len(frames.payload), now)
-            except RemoteError as error:
-                self._counts[f"dropped-{error.problem.code}"] += 1
-                continue
-            if frames.channel == HELLO_ANSWER:
-                dialler.mark_established(routing_id, now)
-                if frames.payload:
-                    self._events.append(AddressReported(curve, frames.payload))
-            else:
-                dialler.mark_used(routing_id, now)
-                self._deliver(curve, frames, head, messages, int(head.get(zmq.SRCFD)))
+    def _handle_from_dialler(self, head: zmq.Frame, parts: list[bytes], now: float) -> Inbound | None:
+        routing_id = head.bytes
+        curve, frames = self._dialler.key_of(routing_id), parse(parts)
+        self._filter.check_outbound(curve, frames.channel, len(frames.payload), now)
+        if frames.channel == HELLO_ANSWER:
+            self._dialler.mark_established(routing_id, now)
+            if frames.payload:
+                self._events.append(AddressReported(curve, frames.payload))
+            return None
+        self._dialler.mark_used(routing_id, now)
+        return self._accept(curve, frames, head, int(head.get(zmq.SRCFD)))
 
-    def _deliver(self, curve: bytes, frames: Frames, head: zmq.Frame, messages: list[Inbound], descriptor: int) -> None:
+    def _accept(self, curve: bytes, frames: Frames, head: zmq.Frame, descriptor: int) -> Inbound:
         count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
         if self._backlog_since is not None and self._now > self._backlog_since + BACKLOG_SECONDS:
@@ -382,4 +370,4 @@ class Transport:
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:
             message = replace(message, address=peer_address(head), rtt=round_trip(int(head.get(zmq.SRCFD))))
-        messages.append(message)
+        return message

@@ -25,16 +25,9 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip import heartbeat_format
 from smeg.edges.gossip.frames import count_traffic
-from smeg.edges.gossip.heartbeat_format import (
-    KEY_ID_BYTES,
-    MAC_KEY_BYTES,
-    MAX_HEARTBEATS,
-    key_id_of,
-    mesh_hash,
-    seal,
-    unseal,
-)
+from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_HEARTBEATS, key_id_of, mesh_hash
 from smeg.edges.gossip.heartbeat_loss import LossDetector
 from smeg.edges.gossip.heartbeat_sockets import HeartbeatSockets, Origin
 from smeg.errors import RemoteError
@@ -117,6 +110,13 @@ class _Outbound(Struct):
     """The largest lag (this node's processing delay) that `last_beats` report, in seconds."""
     loss_detector: LossDetector = field(default_factory=LossDetector)
 
+    def was_piggybacked(self, hashed_mesh: bytes, beat: bytes, now: float) -> bool:
+        """Whether this heartbeat has just gone out in a datagram that serves several meshes."""
+        previous = self.beats.get(hashed_mesh)
+        if previous is None or previous.beat != beat or len(self.beats) == 1:
+            return False
+        return previous.submitted_at <= self.sent_at and self.sent_at > now - PIGGYBACK_TIME
+
 
 class HeartbeatChannel:
     """Exchanges UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve`: a member's public CURVE key."""
@@ -140,8 +140,6 @@ class HeartbeatChannel:
 
     def close(self) -> None:
         self._sockets.close()
-
-    # Incoming.
 
     def offer(self, curve: bytes, bind_to: tuple[str, int], now: float) -> list[bytes]:
         """Handle a heartbeat that came over TCP: if an offer is due, issue a new key and return the messages to send.
@@ -176,7 +174,7 @@ class HeartbeatChannel:
                 self.counts["dropped-datagram"] += 1
                 continue
             try:
-                counter, body, beats = unseal(datagram, inbound.key, inbound.body)
+                counter, body, beats = heartbeat_format.unseal(datagram, inbound.key, inbound.body)
             except RemoteError:
                 self.counts["dropped-datagram"] += 1
                 continue
@@ -194,8 +192,6 @@ class HeartbeatChannel:
         """The return path to a member: a list of one, or empty if none is known."""
         inbound = self._inbound.get(self._key_ids.get(curve, b""))
         return [] if inbound is None or inbound.return_path is None else [inbound.return_path]
-
-    # Outgoing.
 
     def negotiate(self, curve: bytes, kind: PayloadKind, items: list[bytes]) -> None:
         """Handle a member's offer, acknowledgement or announcement of brief datagrams. Raises `RemoteError`."""
@@ -219,34 +215,35 @@ class HeartbeatChannel:
     ) -> bool:
         """Send a heartbeat by UDP if the member has made an offer. Returns False if the caller must send it over TCP.
         `candidates` lists the destinations to probe while none is acknowledged."""
-        outbound = self._outbound.get(curve)
-        if outbound is None:
+        if (outbound := self._outbound.get(curve)) is None:
             return False
         hashed_mesh = mesh_hash(mesh)
         if outbound.destination is None:
             if outbound.counter < MAX_ATTEMPTS:
-                for destination in list(candidates())[:MAX_ENDPOINTS]:
-                    self._send(outbound, destination, [(hashed_mesh, beat)])
-                    outbound.tried[outbound.counter] = destination
+                self._probe(outbound, list(candidates())[:MAX_ENDPOINTS], [(hashed_mesh, beat)])
             return False
-        previous = outbound.beats.get(hashed_mesh)
+        was_piggybacked = outbound.was_piggybacked(hashed_mesh, beat, now)
         outbound.beats[hashed_mesh] = _Latest(beat, now)
-        was_sent = previous is not None and previous.beat == beat and previous.submitted_at <= outbound.sent_at
-        was_piggybacked = was_sent and len(outbound.beats) > 1 and outbound.sent_at > now - PIGGYBACK_TIME
-        if was_piggybacked:
-            return True
+        if not was_piggybacked:
+            self._send_latest(outbound, outbound.destination, now)
+        return True
+
+    def _probe(self, outbound: _Outbound, destinations: list[Destination], beats: list[tuple[bytes, bytes]]) -> None:
+        for destination in destinations:
+            self._send(outbound, destination, beats)
+            outbound.tried[outbound.counter] = destination
+
+    def _send_latest(self, outbound: _Outbound, destination: Destination, now: float) -> None:
         stale_at = now - 2 * HEARTBEAT_INTERVAL
         outbound.beats = {each: latest for each, latest in outbound.beats.items() if latest.submitted_at > stale_at}
         beats = [(each, latest.beat) for each, latest in outbound.beats.items()]
-        self._send(outbound, outbound.destination, beats[-MAX_HEARTBEATS:])
+        self._send(outbound, destination, beats[-MAX_HEARTBEATS:])
         outbound.sent_at = now
         outbound.loss_detector.record_sent(outbound.lag, now)
-        return True
 
     def pinged(self, curve: bytes, now: float) -> None:
         """Record a ping from a member, and fall back to TCP if its pings show that the datagrams are lost."""
-        outbound = self._outbound.get(curve)
-        if outbound is None:
+        if (outbound := self._outbound.get(curve)) is None:
             return
         outbound.repeats = 0
         is_lost = outbound.loss_detector.record_ping(now)
@@ -264,7 +261,7 @@ class HeartbeatChannel:
             outbound.lag = max(HeartbeatMessage.unpack(beat).lag for _, beat in beats)
         outbound.repeats += 1
         brief = outbound.brief and outbound.destination is not None and outbound.repeats > FULL_REPEATS
-        datagram = seal(outbound.key_id, outbound.key, outbound.counter, beats, brief)
+        datagram = heartbeat_format.seal(outbound.key_id, outbound.key, outbound.counter, beats, brief)
         if isinstance(destination, Origin):
             self._sockets.send_back(datagram, destination)
         elif _refreshes_return_path(outbound.counter):

@@ -15,6 +15,7 @@ import socket
 import struct
 from collections.abc import Callable, Collection, Container
 from contextlib import suppress
+from enum import Enum, auto
 
 from msgspec import Struct, field
 
@@ -46,18 +47,24 @@ Send = Callable[[str, NodeKey, bytes], bool]
 """Queues a payload on the connection to a member of a mesh. Returns False if it was dropped."""
 
 
+class _State(Enum):
+    INITIATOR = auto()
+    RESPONDER = auto()
+    LINGERING = auto()
+
+
 class _Proxy(Struct):
     socket: socket.socket
     used_at: float
-    is_initiator: bool = False
-    linger_until: float | None = None
+    state: _State = _State.RESPONDER
+    linger_until: float = 0.0
     window: Window = field(default_factory=Window)
 
     @property
     def expires_at(self) -> float | None:
-        if self.linger_until is not None or self.is_initiator:
-            return self.linger_until
-        return self.used_at + RESPONDER_IDLE_TIMEOUT
+        if self.state is _State.INITIATOR:
+            return None
+        return self.linger_until if self.state is _State.LINGERING else self.used_at + RESPONDER_IDLE_TIMEOUT
 
 
 class TunnelSockets:
@@ -71,7 +78,7 @@ class TunnelSockets:
         self._ports: dict[str, int] = {}
         """The port on which this host's WireGuard listens, by mesh."""
         self._requesters: dict[str, Container[NodeKey] | None] = {}
-        """The members that have requested TCP, by mesh. None means all."""
+        """The `requesters` of the last `set_members`, by mesh."""
         self._changed = False
         self.dropped = 0
 
@@ -93,17 +100,15 @@ class TunnelSockets:
         """Be the initiator for exactly `members`. `requesters` have requested TCP themselves (default: all)."""
         self._requesters[mesh] = requesters
         for key in members:
-            proxy = self._get_or_open(mesh, key, now)
-            if proxy is not None:
-                proxy.is_initiator = True
-                proxy.linger_until = None
+            if (proxy := self._get_or_open(mesh, key, now)) is not None:
+                proxy.state = _State.INITIATOR
                 self._changed = True
         for (proxy_mesh, key), proxy in self._proxies.items():
-            if proxy_mesh == mesh and proxy.is_initiator and key not in members:
+            if proxy_mesh == mesh and proxy.state is _State.INITIATOR and key not in members:
                 self._start_lingering(proxy, now)
 
     def _start_lingering(self, proxy: _Proxy, now: float) -> None:
-        proxy.is_initiator = False
+        proxy.state = _State.LINGERING
         proxy.linger_until = now + LINGER
         self._changed = True
 
@@ -148,12 +153,12 @@ class TunnelSockets:
         if (proxy := self._proxies.get((mesh, key))) is None:
             return
         proxy.window.record_ack(number, now)
-        if _NOT_INITIATOR in flags and not proxy.is_initiator and proxy.linger_until is None:
+        if _NOT_INITIATOR in flags and proxy.state is _State.RESPONDER:
             self._start_lingering(proxy, now)
 
     def _acknowledge(self, mesh: str, key: NodeKey, number: bytes) -> None:
         proxy = self._proxies.get((mesh, key))
-        flags = () if proxy is not None and proxy.is_initiator else (_NOT_INITIATOR,)
+        flags = () if proxy is not None and proxy.state is _State.INITIATOR else (_NOT_INITIATOR,)
         self._send(mesh, key, pack(PayloadKind.TUNNEL_PACKETS_ACK, (number, *flags)))
 
     def _accept_tunnel(self, mesh: str, key: NodeKey, now: float) -> None:
@@ -162,14 +167,14 @@ class TunnelSockets:
         proxy = self._proxies.get((mesh, key))
         if proxy is None:
             self._get_or_open(mesh, key, now)
-        elif proxy.linger_until is not None and self._has_requested_tcp(mesh, key):
-            proxy.linger_until = None
+        elif proxy.state is _State.LINGERING and self._has_requested_tcp(mesh, key):
+            proxy.state = _State.RESPONDER
             self._changed = True
 
     def _deliver(self, mesh: str, key: NodeKey, packets: list[bytes], now: float) -> None:
         proxy = self._proxies.get((mesh, key))
         # A packet from a lingering proxy would make WireGuard roam back to it.
-        if proxy is None or proxy.linger_until is not None:
+        if proxy is None or proxy.state is _State.LINGERING:
             self.dropped += len(packets)
             return
         proxy.used_at = now
@@ -184,8 +189,7 @@ class TunnelSockets:
 
     def poll(self, schedule: Schedule) -> list[m.TcpTunnels]:
         """Close expired proxies. If any proxy has changed since the last call, return the tunnels of each mesh."""
-        expired = [key for key, each in self._proxies.items() if schedule.is_due(each.expires_at)]
-        for proxy_key in expired:
+        for proxy_key in [key for key, each in self._proxies.items() if schedule.is_due(each.expires_at)]:
             self._close(proxy_key)
         if not self._changed:
             return []
@@ -198,13 +202,11 @@ class TunnelSockets:
         self._epoll.close()
 
     def _report(self, mesh: str) -> m.TcpTunnels:
-        as_initiator: dict[NodeKey, int] = {}
-        as_responder: dict[NodeKey, int] = {}
+        ports: dict[_State, dict[NodeKey, int]] = {state: {} for state in _State}
         for (proxy_mesh, key), proxy in self._proxies.items():
-            if proxy_mesh == mesh and proxy.linger_until is None:
-                ports = as_initiator if proxy.is_initiator else as_responder
-                ports[key] = proxy.socket.getsockname()[1]
-        return m.TcpTunnels(mesh, as_initiator, as_responder)
+            if proxy_mesh == mesh:
+                ports[proxy.state][key] = proxy.socket.getsockname()[1]
+        return m.TcpTunnels(mesh, ports[_State.INITIATOR], ports[_State.RESPONDER])
 
     def _get_or_open(self, mesh: str, key: NodeKey, now: float) -> _Proxy | None:
         """Returns None if a new proxy cannot be opened."""

@@ -39,8 +39,8 @@ Decide = Callable[[bytes, float], ZapStatus]
 
 
 class AccessPolicy:
-    """Allows members up to the connection limit. Non-members, including evicted nodes, are rate-limited, and get only
-    half of the capacity that members leave free."""
+    """Allows members up to the connection limit. Non-members, including evicted nodes, are rate-limited, and their
+    limit `max_non_members` shrinks by one for every two member connections."""
 
     def __init__(self, non_member_bucket: TokenBucket, max_connections: int, max_non_members: int) -> None:
         self.members: Container[bytes] = frozenset()
@@ -54,12 +54,9 @@ class AccessPolicy:
     def decide(self, curve: bytes, now: float) -> ZapStatus:
         if curve in self.members:
             return ZapStatus.ALLOW if self.active_connections <= self._max_connections else ZapStatus.LATER
-        if (
-            self.active_connections <= self._max_non_members + self.member_connections // 2
-            and self._non_member_bucket.take(now)
-        ):
-            return ZapStatus.ALLOW
-        return ZapStatus.LATER
+        non_members = self.active_connections - self.member_connections
+        has_room = non_members <= self._max_non_members - self.member_connections / 2
+        return ZapStatus.ALLOW if has_room and self._non_member_bucket.take(now) else ZapStatus.LATER
 
 
 def answer(request: Sequence[bytes], domain: bytes, decide: Decide, now: float) -> tuple[ZapStatus, list[bytes]]:
@@ -126,8 +123,7 @@ class ZapHandler:
 
     def serve(self, now: float, limit: int) -> None:
         for _ in range(limit):
-            message = self.inbox.take()
-            if message is None:
+            if (message := self.inbox.take()) is None:
                 return
             head, request = message
             # The empty frame is the envelope of a REQ socket. Only the owner of the context can leave it out.

@@ -139,19 +139,16 @@ def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
     """A ROUTER with this node's CURVE key and all limits set, neither bound nor connected. Reseeds libc's `rand`."""
     _seed_routing_ids()
     socket = context.socket(zmq.ROUTER)
-    for option, value in (
-        (zmq.LINGER, 0),
-        (zmq.ROUTER_MANDATORY, 1),
-        (zmq.ROUTER_HANDOVER, 0),
-        (zmq.MAXMSGSIZE, MAX_FRAME),
-        (zmq.SNDHWM, limits.send_queue),
-        (zmq.RCVHWM, limits.receive_queue),
-        (zmq.HANDSHAKE_IVL, milliseconds(limits.max_handshake)),
-        (zmq.BACKLOG, _BACKLOG),
-        # The code point is in the upper six bits.
-        (zmq.TOS, GOSSIP_DSCP << 2),
-    ):
-        socket.setsockopt(option, value)
+    socket.setsockopt(zmq.LINGER, 0)
+    socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
+    socket.setsockopt(zmq.ROUTER_HANDOVER, 0)
+    socket.setsockopt(zmq.MAXMSGSIZE, MAX_FRAME)
+    socket.setsockopt(zmq.SNDHWM, limits.send_queue)
+    socket.setsockopt(zmq.RCVHWM, limits.receive_queue)
+    socket.setsockopt(zmq.HANDSHAKE_IVL, milliseconds(limits.max_handshake))
+    socket.setsockopt(zmq.BACKLOG, _BACKLOG)
+    # The code point is in the upper six bits.
+    socket.setsockopt(zmq.TOS, GOSSIP_DSCP << 2)
     set_keepalive(socket, limits)
     socket.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(curve))
     socket.setsockopt(zmq.CURVE_SECRETKEY, curve.reveal())

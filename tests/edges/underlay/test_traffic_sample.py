@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from smeg import messages as m
-from smeg.edges.gossip.dial_back import start_attempt
+from smeg.edges.gossip.dial_back import DialBackAttempt
 from smeg.edges.underlay.pings import ping_once
 from smeg.edges.underlay.traffic_sample import TrafficSample
 from tests.helpers.builders import MadeMesh, NodeStore, secret
@@ -26,7 +26,7 @@ def dial_back() -> None:
     node, store = mesh.founder("tested"), NodeStore(mesh.id)
     store.take([*node.certificates, node.record(1).raw])
     request = m.DialBack(mesh.id, store.members[node.key], 1, "127.0.0.1", secret("dial-back"), ping_address="::1")
-    with closing(start_attempt(secret("own"), request, lambda endpoints, now: (), 0.0)) as attempt:
+    with closing(DialBackAttempt(secret("own"), request, lambda endpoints, now: (), 0.0)) as attempt:
         wait_for("the ping is answered", lambda: getattr(attempt.poll(1e9), "ping_answered", False), GENEROUS)
 
 
