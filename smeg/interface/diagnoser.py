@@ -1,5 +1,6 @@
 """Runs the test handshakes that find out why a tunnel does not answer (`smeg/paths/diagnosis`), on one interface.
 
+Such a tunnel is *silent*. A member is *troubled* if its direct path fails, and *stuck* if no other path works either.
 This node is the initiator of its own tests, and the responder in those of other members. All steps run during polls,
 because they need fresh WireGuard counters. The Paths actor carries the messages.
 """
@@ -35,8 +36,6 @@ RETRY_AFTER_TEST = 0.7
 
 
 class Diagnoser:
-    """`wall` gives seconds since 1970."""
-
     def __init__(
         self,
         interface: Interface,
@@ -48,6 +47,7 @@ class Diagnoser:
         entropy: Entropy,
         wall: Callable[[], int],
     ) -> None:
+        """`wall` gives seconds since 1970."""
         self._interface = interface
         self._planner = planner
         self._port = port
@@ -66,7 +66,7 @@ class Diagnoser:
     def poll(
         self, stats: Mapping[bytes, PeerStats], polled: m.TunnelsPolled, in_use: Container[NodeKey], now: float
     ) -> list[Message]:
-        self.initiator.set_troubled(self._failing_tunnels(polled), now)
+        self.initiator.set_troubled(self._troubled(polled), now)
         outgoing = list(self._handle_steps(stats, now))
         self._port.await_initiations(self._responder.poll_awaited_indexes(now))
         due = self.initiator.take_due(in_use, now)
@@ -80,19 +80,20 @@ class Diagnoser:
     def _wireguard_key(self, member: NodeKey) -> bytes:
         return self._planner.view.members[member].certified.wireguard
 
-    def _failing_tunnels(self, polled: m.TunnelsPolled) -> dict[NodeKey, bool]:
-        """The members whose direct path fails and that can take part in a test, each with whether no path works."""
+    def _troubled(self, polled: m.TunnelsPolled) -> dict[NodeKey, bool]:
+        """The troubled members that can take part in a test, each with whether it is stuck."""
         view, relayed = self._planner.view, self._planner.relayed
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
         # A hole-punched path is given up when it fails. If a relay fails, only the tunnel with the relay is tested.
         direct = (key for key in polled.silent if key not in view.direct_candidates)
         behind_relays = [key for key in sorted(polled.silent_through_relay) if relayed.get(key) not in polled.silent]
-        return {
-            key: key in polled.silent_through_relay or (key in polled.silent and key not in relayed)
-            for key in (*by_tcp, *direct, *behind_relays)
-            if key in view.members and key not in view.pruned and key not in view.down
-            if view.members[key].record.protocol >= Since.TUNNEL_TESTS
-        }
+        stuck = polled.silent_through_relay.union(key for key in polled.silent if key not in relayed)
+        return {key: key in stuck for key in (*by_tcp, *direct, *behind_relays) if self._can_be_tested(key)}
+
+    def _can_be_tested(self, key: NodeKey) -> bool:
+        view = self._planner.view
+        is_online = key in view.members and key not in view.pruned and key not in view.down
+        return is_online and view.members[key].record.protocol >= Since.TUNNEL_TESTS
 
     def _handle_steps(self, stats: Mapping[bytes, PeerStats], now: float) -> Iterator[tuple[NodeKey, steps.Step]]:
         while self._received_steps:
@@ -101,12 +102,13 @@ class Diagnoser:
             if member is None:
                 continue
             if isinstance(step, steps.Announcement):
-                if (watching := self._responder.begin(member, step, stats, now)) is not None:
-                    yield key, watching
+                if (ack := self._responder.begin(member, step, stats, now)) is not None:
+                    yield key, ack
             elif isinstance(step, steps.ReportRequest):
                 arrived = self._port.arrived_initiations if self._port.is_usable else None
                 if (report := self._responder.finish(member, step, stats, arrived, now)) is not None:
-                    self._interface.reset_peers([member.certified.wireguard] if report.has_reset_peer else [])
+                    if report.has_reset_peer:
+                        self._interface.reset_peers([member.certified.wireguard])
                     yield key, report
             else:
                 self.initiator.receive_step(key, step, now)
@@ -130,8 +132,10 @@ class Diagnoser:
     def _conclude(self, test: HandshakeTest, now: float) -> None:
         key = test.member
         is_peer, is_stuck = self._planner.view.members.rings.is_peer(key), self.initiator.is_stuck(key)
-        udp_works = is_peer and self._udp.has_worked_since(test.troubled_since)
-        own = Observation(test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works, self._wall())
+        udp_works_elsewhere = is_peer and self._udp.has_worked_since(test.troubled_since)
+        own = Observation(
+            test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works_elsewhere, self._wall()
+        )
         self.initiator.conclude(key, diagnose(own, test.report))
         if test.was_answered or (test.report is not None and test.report.has_reset_peer):
             self._searches.retry_by([self._wireguard_key(key)], now + RETRY_AFTER_TEST)

@@ -27,7 +27,7 @@ class DirectProber:
         """The members with which a direct path was being tried or used at the last change of paths."""
 
     def awaiting_direct_path(self) -> set[NodeKey]:
-        """The members whose tunnels use a relay only until a direct path is found."""
+        """The relayed members with endpoints to try, an agreed next hop, or a direct tunnel that does not answer."""
         view = self._planner.view
         return {*view.direct_candidates, *view.agreed_hops, *view.silent_peers} & self._planner.relayed.keys()
 
@@ -36,7 +36,8 @@ class DirectProber:
         planner = self._planner
         # A member that has initiated TCP probes this node. Up to release 1.3, its probes do not identify their sender.
         tcp_initiators = planner.wireguard_keys(planner.tcp.accepted).values()
-        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(tcp_initiators, ())
+        answer_only: tuple[Endpoint, ...] = ()
+        targets = dict.fromkeys(tcp_initiators, answer_only)
         for key, wireguard in planner.wireguard_keys(self.awaiting_direct_path() | self._udp.answering_by_udp).items():
             targets[wireguard] = planner.endpoints.all_resolved(planner.view.members[key], planner.view, now)
         self._probes.set_members(targets, now)
@@ -47,8 +48,8 @@ class DirectProber:
             for packet, endpoint in self._probes.take_due(schedule.now):
                 self._port.send(packet, endpoint)
 
-    def awaits_poll(self, working: AbstractSet[NodeKey]) -> bool:
-        """Whether a poll may prove another direct path: by an answered probe, or by a handshake if relays decrypt."""
+    def may_prove_direct_path(self, working: AbstractSet[NodeKey]) -> bool:
+        """Whether the next poll may show a new direct path to work: by a probe if relayed, otherwise by a handshake."""
         unproven = self._planner.wireguard_keys(self._planner.view.direct_candidates.keys() - working)
         return any(key not in self._planner.relayed or wg in self._probes.answered for key, wg in unproven.items())
 
@@ -61,14 +62,15 @@ class DirectProber:
             self._planner.endpoints.use(view.members[key], answered[keys[key]], view)
         return proven
 
-    def restart_probed_standby(self) -> None:
-        """On a client, restart the tunnel with the standby relay when the two begin to try a direct path.
+    def restart_standby_tunnel(self) -> None:
+        """When a client starts to try a direct path to its backup (standby) relay, restart their tunnel.
 
-        With older versions, whose relays decrypt, a handshake has to prove that path. But this tunnel carries only
-        keepalives, so the client does not notice a lost session. The standby relay cannot restart it through the NAT.
+        Older versions need a handshake to prove that path. But the idle tunnel may have lost its session unnoticed, and
+        the relay cannot start a new one through the client's NAT.
         """
         planner, planned = self._planner, self._interface.planned
         new = planner.wireguard_keys(planner.view.direct_candidates.keys() - self._with_candidates).values()
         self._with_candidates = set(planner.view.direct_candidates)
         if planner.view.is_client:
-            self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)
+            standby_relays = [key for key in new if key in planned and not planned[key].allowed_ips]
+            self._interface.reset_peers(standby_relays)

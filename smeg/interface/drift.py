@@ -1,4 +1,4 @@
-"""Finds the tunnels whose endpoint has drifted from the planned one, and returns corrections: the endpoints to restore.
+"""Finds the tunnels whose endpoint has drifted from the planned one, and the endpoints to restore (corrections).
 
 WireGuard roams: it replies to where the last packet came from. That is how it follows a member to a new address. But a
 late packet can also pull a tunnel back to a path that both ends have left, and reconciliation would not notice that.
@@ -40,17 +40,20 @@ class FormerRelays:
         self, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], now: float
     ) -> dict[bytes, Endpoint]:
         """Corrections for tunnels that send to their former relay again. Drops the tunnels whose time is over."""
-        drifted = {key: at for key, (at, _) in self._relays.items() if key in stats and stats[key].endpoint == at}
+        corrections = {}
+        for key, (relay, _) in self._relays.items():
+            wanted = planned[key].endpoint if key in planned else None
+            if key in stats and stats[key].endpoint == relay and wanted is not None and wanted != relay:
+                corrections[key] = wanted
         self._relays = {key: (relay, until) for key, (relay, until) in self._relays.items() if now < until}
-        correct = {key: planned[key].endpoint for key in drifted if key in planned}
-        return {key: endpoint for key, endpoint in correct.items() if endpoint is not None and endpoint != drifted[key]}
+        return corrections
 
 
 def drifted_to_relay(
     view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
-    """Corrections for a client's direct tunnels that have roamed to a relay, because the other end sent a packet there
-    before it knew the direct path. `relayed`: the members that are meant to be reached through a relay."""
+    """Corrections for a client's direct tunnels that have roamed to another member, which has relayed a late packet.
+    The tunnels of the `relayed` members are meant to do so."""
     members = view.members
     if members.rings.is_peer(view.own):
         return {}
@@ -58,6 +61,7 @@ def drifted_to_relay(
     moved = {}
     for key, tunnel in stats.items():
         current, peer = tunnel.endpoint, planned.get(key)
+        # A client sends keepalives on its direct tunnels only.
         if peer is None or not peer.keepalive or key in relayed_keys:
             continue
         if current and peer.endpoint and current != peer.endpoint:
@@ -82,9 +86,9 @@ def former_keys_at_stale_relays(
         if former is None or former.wireguard not in in_use or former.wireguard not in planned:
             continue
         current, wanted = in_use[former.wireguard], planned[former.wireguard].endpoint
-        if wanted is None or current in (wanted, in_use.get(member.certified.wireguard)):
-            continue
-        if any(endpoint == current and view.members.with_wireguard(key) for key, endpoint in in_use.items()):
+        is_stale = current not in (wanted, in_use.get(member.certified.wireguard))
+        member_endpoints = (at for key, at in in_use.items() if view.members.with_wireguard(key))
+        if wanted is not None and is_stale and current in member_endpoints:
             corrections[former.wireguard] = wanted
     return corrections
 
@@ -98,8 +102,8 @@ def drifted_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes
 def roamed_relays(
     view: View, relays: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[NodeKey, Endpoint]:
-    """The relays whose own tunnels are at another endpoint than planned, each with that endpoint. A relay knows a
-    sender only by the endpoint of their tunnel, so the tunnels through the relay have to follow."""
+    """The relays whose own tunnels are at another endpoint than planned, each with its current endpoint. These stay:
+    a relay knows a sender only by the endpoint of their tunnel, so the tunnels through the relay have to follow."""
     roamed = {}
     for key in relays:
         wireguard = view.members[key].certified.wireguard

@@ -46,33 +46,29 @@ class FormerInterface:
         self._mesh = mesh
         self._underlay = underlay
         self._wall = wall
-        self.name = ""
-        """Empty if this node has no former key."""
+        self.name = previous_key.interface if previous_key is not None else ""
+        self._expires_at_unix = previous_key.until if previous_key is not None else 0
         self._interface: Interface | None = None
-        self._expires_at = 0
-        """Seconds since 1970."""
+        """None if there is no former key, or no longer. Then all methods do nothing."""
         if previous_key is not None:
-            self.name = previous_key.interface
-            self._expires_at = previous_key.until
             spec = replace(spec, name=previous_key.interface, private_key=previous_key.secret)
             self._interface = Interface(spec, open_backend, (previous_key.port,))
         self._present_state: InterfaceState | None = None
-        """The desired state of the present interface."""
         self._members = Members()
         self._keep_tunnels_until = 0.0
         self._is_preferred = True
         self._apply_at = inf
+        """The next time to apply the state again: after `PREFERRED_FOR`, after `KEEP_TUNNELS_FOR`, or to retry."""
         self._to_handshake: list[bytes] = []
         """The new peers. After a reboot of this host they would otherwise use their stale session for 15 s."""
         self._handshake_at = 0.0
 
     def mirror(self, present: InterfaceState, view: View, now: float) -> None:
         """Follow the desired state of the present interface."""
-        if self._interface is None:
-            return
         if view.own not in view.rekeyed:
             # The members do not use the former key any more.
             self.close()
+        if self._interface is None:
             return
         if self._present_state is None:
             self._keep_tunnels_until = now + KEEP_TUNNELS_FOR
@@ -94,17 +90,16 @@ class FormerInterface:
     def check(self, now: float) -> None:
         """Check whether the former key has expired, and whether another process has changed the interface."""
         interface = self._interface
-        if self._expires_at <= self._wall():
+        if self._expires_at_unix <= self._wall():
             self.close()
         elif interface is not None and interface.is_open and not interface.reload():
             self._apply(now)
 
     def close(self) -> None:
         """Remove the interface, even if only the previous daemon has opened it."""
-        interface = self._interface
+        interface, self._interface = self._interface, None
         if interface is None:
             return
-        self._interface = None
         self._apply_at = inf
         # If the interface does not exist and cannot be created, there is nothing to remove.
         with suppress(LocalError):
@@ -116,7 +111,7 @@ class FormerInterface:
             interface.close()
 
     def _apply(self, now: float) -> None:
-        if self._expires_at <= self._wall():
+        if self._expires_at_unix <= self._wall():
             self.close()
         interface, present = self._interface, self._present_state
         if interface is None or present is None:

@@ -11,6 +11,7 @@ from collections.abc import Container, Iterable, Mapping
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import WgPeer
 from smeg.paths.hops import Hops
@@ -31,36 +32,43 @@ def former_peers(
     hops: Hops,
     peers: Mapping[bytes, WgPeer],
 ) -> dict[bytes, WgPeer]:
-    """The peers to add or replace among `peers`, for the former keys and addresses of the `rekeyed` members."""
+    """The peers to add or replace among `peers`, for the former keys and addresses of the `rekeyed` members.
+    `direct_candidates` are the members with a hole-punched path."""
     changed: dict[bytes, WgPeer] = {}
 
     def peer(wireguard: bytes) -> WgPeer | None:
         return changed.get(wireguard) or peers.get(wireguard)
 
-    for key in sorted(rekeyed):
-        member = members.get(key)
-        former = member.certified.former if member is not None else None
-        if member is None or former is None or peer(former.wireguard) is not None:
+    for member in filter(None, map(members.get, sorted(rekeyed))):
+        key, former = member.key, member.certified.former
+        if former is None or peer(former.wireguard) is not None:
             continue
         address = overlay_address(mesh, former.wireguard)
         if members.at(address) is not None:
             continue
-        prefix, present_prefix = host_prefix(address), host_prefix(member.address)
-        present = peer(member.certified.wireguard)
-        # A client sends its relay everything for which it has no better path, so the relay has the whole overlay.
-        if present is None or not {present_prefix, overlay_prefix(mesh)} & {*present.allowed_ips}:
-            # A relay decrypts the packets to this member, so it gets those to the former address, too.
-            hop = members.get(hops.to.get(key, key))
-            relay = peer(hop.certified.wireguard) if hop is not None else None
-            if relay is not None and present_prefix in relay.allowed_ips:
-                changed[relay.public_key] = replace(relay, allowed_ips=tuple(sorted((*relay.allowed_ips, prefix))))
-            # The member may be reached directly again later. Then only the member itself can start the handshake.
-            changed[former.wireguard] = WgPeer(former.wireguard)
+        former_prefix, current_prefix = host_prefix(address), host_prefix(member.address)
+        # A client's relay has the whole overlay prefix, which includes the relay's own address.
+        covering_prefixes = {current_prefix, overlay_prefix(mesh)}
+        current = peer(member.certified.wireguard)
+        if current is not None and covering_prefixes.intersection(current.allowed_ips):
+            endpoint = _former_endpoint(member, current.endpoint, former.port, hops.relayed, direct_candidates)
+            changed[former.wireguard] = WgPeer(former.wireguard, (former_prefix,), endpoint, current.keepalive)
             continue
-        # A relay knows both keys. But the endpoint of a hole-punched path is valid for the present key only.
-        endpoint = present.endpoint if key in hops.relayed else None
-        is_published = key not in hops.relayed and key not in direct_candidates and bool(member.direct_endpoints)
-        if is_published and present.endpoint is not None and former.port:
-            endpoint = Endpoint(present.endpoint.host, former.port)
-        changed[former.wireguard] = WgPeer(former.wireguard, (prefix,), endpoint, present.keepalive)
+        # The next hop is a relay that decrypts the packets to this member, so it gets those to the former address, too.
+        next_hop = members.get(hops.to.get(key, key))
+        relay = peer(next_hop.certified.wireguard) if next_hop is not None else None
+        if relay is not None and current_prefix in relay.allowed_ips:
+            changed[relay.public_key] = replace(relay, allowed_ips=tuple(sorted((*relay.allowed_ips, former_prefix))))
+        # This empty peer only accepts the handshake that the member starts if it is reached directly again.
+        changed[former.wireguard] = WgPeer(former.wireguard)
     return changed
+
+
+def _former_endpoint(
+    member: Member, current: Endpoint | None, port: int, relayed: Container[NodeKey], hole_punched: Container[NodeKey]
+) -> Endpoint | None:
+    """A relay forwards for both keys. But the endpoint of a hole-punched path is valid for the current key only."""
+    if member.key in relayed:
+        return current
+    is_published = member.key not in hole_punched and bool(member.direct_endpoints)
+    return Endpoint(current.host, port) if is_published and current is not None and port else None

@@ -110,6 +110,7 @@ class HandshakeStarter:
         # Idle tunnels through relays make their handshake when they are needed.
         needed = [key for key in added if key not in relayed or key in self._moved]
         for key in needed:
+            # With a persistent keepalive, WireGuard has already started the handshake.
             if self._interface.public_key < key and not planned[key].keepalive:
                 self._keepalives[key] = now
             else:
@@ -129,15 +130,19 @@ class HandshakeStarter:
         restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
         if len(keepalives) + len(restarts) == BATCH:
             self._next_batch_at = schedule.now + BATCH_INTERVAL
-        may_have_moved, can_dial = self._planner.view.needs_keepalives, self._interface.can_dial
-        stats = self._interface.read_stats() if may_have_moved or restarts else {}
+        self._start(keepalives, restarts)
+        return keepalives + restarts
+
+    def _start(self, keepalives: list[bytes], restarts: list[bytes]) -> None:
+        interface, may_have_roamed = self._interface, self._planner.view.needs_keepalives
+        stats = interface.read_stats() if may_have_roamed or restarts else {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
-        current = {key: stats[key].endpoint if may_have_moved and key in stats else None for key in keepalives}
-        failed = [key for key in restarts if can_dial(key) and key in stats and stats[key].age is None]
-        self._interface.send_keepalives({key: at for key, at in current.items() if can_dial(key)})
-        self._interface.send_keepalives({key: self._interface.planned[key].endpoint for key in failed}, restart=True)
-        return keepalives + restarts
+        endpoints = {key: stats[key].endpoint if may_have_roamed and key in stats else None for key in keepalives}
+        without_handshake = [key for key in restarts if key in stats and stats[key].age is None]
+        failed = {key: interface.planned[key].endpoint for key in without_handshake if interface.can_dial(key)}
+        interface.send_keepalives({key: at for key, at in endpoints.items() if interface.can_dial(key)})
+        interface.send_keepalives(failed, restart=True)
 
 
 def _pop_due(times: dict[bytes, float], now: float, limit: int) -> list[bytes]:
@@ -165,8 +170,9 @@ def sessions_unknown_to_relays(
         former = before.get(key)
         if relay == former or key not in members:
             continue
-        # The other end may have come by the new relay already, or may send directly.
         used = endpoint_of(key)
-        if used != endpoint_of(relay) and (former is None or used == endpoint_of(former)):
+        has_roamed_to_new_relay = used == endpoint_of(relay)
+        is_on_old_path = former is None or used == endpoint_of(former)
+        if is_on_old_path and not has_roamed_to_new_relay:
             unknown.append(members[key].certified.wireguard)
     return unknown

@@ -61,7 +61,7 @@ class Interface:
         self._is_as_planned = False
         """Whether the cached peers are the `planned` ones. Then only the peers that a plan changes are compared."""
         self.needs_plan = False
-        """Whether peers have to be reset, or a change outside `apply` has failed. Its caller retries `apply` itself."""
+        """Whether peers have to be reset, or `send_keepalives` has failed. A failure of `apply` does not set it."""
         self._to_reset: set[bytes] = set()
         self._keepalive_counts = Counter[bytes]()
         self.operation_counts = Counter(dict.fromkeys(KINDS.values(), 0))
@@ -72,7 +72,6 @@ class Interface:
 
     @property
     def peers(self) -> Mapping[bytes, WgPeer]:
-        """The cached peers of the interface."""
         return self._cached.peers if self._cached is not None else {}
 
     @property
@@ -115,10 +114,7 @@ class Interface:
         self.needs_plan = False
         try:
             model = self._cached if self._cached is not None else InterfaceModel(self.backend.read())
-            if self._cached is not None and self._is_as_planned:
-                keys = changed_keys(self.planned, wanted.peers) | self._to_reset
-            else:
-                keys = {*model.peers, *wanted.peers}
+            keys = self._peers_to_compare(model, wanted)
             configured = {key: peer.endpoint for key in keys if (peer := self.planned.get(key)) and peer.endpoint}
             removals = tuple(RemovePeer(key) for key in sorted(self._to_reset) if key in model.peers)
             self._to_reset.clear()
@@ -140,11 +136,15 @@ class Interface:
         self.operation_counts.update(KINDS[type(operation)] for operation in operations)
         return operations, added
 
+    def _peers_to_compare(self, model: InterfaceModel, wanted: InterfaceState) -> set[bytes]:
+        if self._cached is not None and self._is_as_planned:
+            return changed_keys(self.planned, wanted.peers) | self._to_reset
+        return {*model.peers, *wanted.peers}
+
     def reset_peers(self, keys: Iterable[bytes]) -> None:
         """The next `apply` removes these peers and adds them again. Only then do they start a handshake at once."""
         self._to_reset.update(keys)
-        if self._to_reset:
-            self.needs_plan = True
+        self.needs_plan |= bool(self._to_reset)
 
     def can_dial(self, key: bytes) -> bool:
         """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""
@@ -162,8 +162,6 @@ class Interface:
         self._cached = InterfaceModel(found)
         self._is_as_planned &= unchanged
         return unchanged
-
-    # Changes that other processes make to the host of a real interface.
 
     @property
     def descriptors(self) -> tuple[int, ...]:
@@ -184,8 +182,6 @@ class Interface:
         except LocalError:
             return False
         return link == replace(found, public_key=link.public_key, listen_port=link.listen_port, fwmark=link.fwmark)
-
-    # Peers and routes.
 
     def read_stats(self) -> Mapping[bytes, PeerStats]:
         """Like `try_read_stats`, but empty after a failure."""

@@ -37,18 +37,15 @@ class InterfaceModel:
 
     @property
     def peers(self) -> Mapping[bytes, WgPeer]:
-        """By public key."""
         return self._peers
 
     def owner(self, prefix: IPv6Network) -> bytes | None:
-        """The peer that has this prefix."""
         return self._owners.get(prefix)
 
     def state(self) -> InterfaceState:
         return replace(self.without_peers(), peers=dict(self._peers))
 
     def without_peers(self) -> InterfaceState:
-        """The state without its peers, of which there may be thousands."""
         return replace(
             self._state,
             addresses=tuple(sorted(self._addresses)),
@@ -77,8 +74,7 @@ class InterfaceModel:
                 case RemovePeer(key):
                     self._remove_peer(key)
                 case SetPeer(peer, adds):
-                    before = self._peers.get(peer.public_key)
-                    if adds and before is not None:
+                    if adds and (before := self._peers.get(peer.public_key)):
                         peer = replace(peer, allowed_ips=tuple({*before.allowed_ips, *peer.allowed_ips}))
                     self._set_peer(peer)
 
@@ -98,10 +94,9 @@ class InterfaceModel:
                 left = tuple(other for other in peers[holder].allowed_ips if other != prefix)
                 peers[holder] = replace(peers[holder], allowed_ips=left)
             owners[prefix] = peer.public_key
-        peer = with_sorted_prefixes(peer)
         if peer.endpoint is None and before is not None and before.endpoint is not None:
             peer = replace(peer, endpoint=before.endpoint)
-        peers[peer.public_key] = peer
+        peers[peer.public_key] = with_sorted_prefixes(peer)
 
 
 def with_sorted_prefixes(peer: WgPeer) -> WgPeer:

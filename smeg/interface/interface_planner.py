@@ -1,7 +1,7 @@
 """Collects the newest messages about a mesh, and computes the *plan* from them: the desired state of its interface.
 
 `planned_peers.py` does the computation, and `smeg/paths/choice.py` chooses the paths. This module adds the preshared
-keys, notices when the plan is outdated, and answers queries about it.
+keys, notices when the plan is outdated, and answers queries about it. The inputs are kept in a snapshot, the `View`.
 """
 
 from __future__ import annotations
@@ -38,11 +38,12 @@ class _PeersWithKeys:
         """The keys that peers have got."""
 
     def update(self, peers: Mapping[bytes, WgPeer], keys: Mapping[bytes, Secret]) -> Mapping[bytes, WgPeer]:
-        changed = {key: peers.get(key) for key in changed_keys(self._peers, peers) | changed_keys(self._keys, keys)}
-        with_keys = {key: replace(peer, preshared=keys[key]) for key, peer in changed.items() if peer and key in keys}
+        changed = changed_keys(self._peers, peers) | changed_keys(self._keys, keys)
         self._peers, self._keys = peers, keys
-        self._with_keys = self._with_keys.change(changed | with_keys)
-        self.applied = self.applied.change({key: keys[key] if key in with_keys else None for key in changed})
+        # `TrackedMap.change` deletes the entries whose new value is None.
+        with_keys = {key: replace(peers[key], preshared=keys[key]) for key in changed if key in peers and key in keys}
+        self._with_keys = self._with_keys.change({key: with_keys.get(key) or peers.get(key) for key in changed})
+        self.applied = self.applied.change({key: keys.get(key) if key in peers else None for key in changed})
         return self._with_keys
 
 
@@ -93,6 +94,7 @@ class InterfacePlanner:
             case m.HostsReached():
                 self.endpoints.gossip_hosts = message.hosts
             case m.MembersFoundAt():
+                # Members have answered at these endpoints when this node joined with an invitation code.
                 self.is_outdated |= self.endpoints.set_code_endpoints(message.endpoints, view.members)
             case m.RoutesChanged():
                 view = replace(view, routes=message.routes, own_routes=message.own_routes)
@@ -130,11 +132,11 @@ class InterfacePlanner:
     def drop_expired(self) -> None:
         """Remove the tunnels of expired devices, and of members' rotated keys that have expired."""
         valid, view = still_valid(self._devices, self._wall()), self.view
-        active = tuple(device for device in valid if device.wireguard not in self._standby)
+        served_devices = tuple(device for device in valid if device.wireguard not in self._standby)
         standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)
         rekeyed = with_valid_former_key(self.view.members, self._wall())
-        if (active, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
-            self._set_view(replace(view, static_clients=active, standby_keys=standby, rekeyed=rekeyed))
+        if (served_devices, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
+            self._set_view(replace(view, static_clients=served_devices, standby_keys=standby, rekeyed=rekeyed))
 
     def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
         """Choose these peers' endpoints again, because names or routes of the underlay may have changed."""
@@ -143,7 +145,8 @@ class InterfacePlanner:
     def adopt(self, state: InterfaceState, stats: Mapping[bytes, PeerStats]) -> None:
         """The interface was opened in this state. Peers with a session keep the endpoints that WireGuard uses."""
         self.view = replace(self.view, listen_port=state.listen_port)
-        if state.peers and not self._preshared.version:
+        has_received_keys = self._preshared.version > 0
+        if state.peers and not has_received_keys:
             keys = {key: peer.preshared for key, peer in state.peers.items() if peer.preshared is not None}
             self._preshared = replace(self._preshared, keys=keys, own=state.public_key)
         in_session = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
@@ -157,9 +160,8 @@ class InterfacePlanner:
             return []
         self._inherited_peers = None
         hops = inherited_paths(self.view, peers.values())
-        direct = self.wireguard_keys(key for key, hop in hops.items() if key == hop)
-        endpoints = {key: peers[wireguard].endpoint for key, wireguard in direct.items()}
-        direct_candidates = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
+        direct = self.wireguard_keys(member for member, next_hop in hops.items() if next_hop == member)
+        direct_candidates = {key: (at,) for key, wg in direct.items() if (at := peers[wg].endpoint) is not None}
         if hops:
             agreements = {key: Agreement(AgreedPath.DETOUR, (), hop) for key, hop in hops.items() if key != hop}
             agreements |= {key: Agreement(AgreedPath.DIRECT, direct_candidates.get(key, ())) for key in direct}
@@ -171,9 +173,8 @@ class InterfacePlanner:
         """Compute the desired state of the interface. None while this node is not a member."""
         self.is_outdated = False
         view, endpoints = self.view, self.endpoints
-        state = self._planned.update(
-            view, endpoints.take_moved(view), lambda members: endpoints.choose(members, view, now)
-        )
+        moved = endpoints.take_moved(view)
+        state = self._planned.update(view, moved, lambda members: endpoints.choose(members, view, now))
         if state is None:
             return None
         self._hops = self._planned.hops
@@ -182,7 +183,7 @@ class InterfacePlanner:
         return replace(state, peers=self._with_keys.update(state.peers, keys))
 
     def reported_state(self) -> InterfaceState:
-        """The last plan for other actors: without preshared keys, and without the peers for reachability tests."""
+        """The last plan for other actors, without preshared keys and the peers for reachability tests (dial-backs)."""
         state = self._plan_without_preshared
         assert state is not None, "there has been a plan"
         return replace(state, peers=TrackedMap.of(state.peers).change(dict.fromkeys(self.view.dial_back_keys)))
@@ -191,15 +192,12 @@ class InterfacePlanner:
         """Report the preshared keys in the last plan, which has been applied."""
         return [m.PresharedApplied(self.view.mesh, self._with_keys.applied, self._preshared.version)]
 
-    # Queries about the last plan.
-
     def wireguard_keys(self, members: Iterable[NodeKey]) -> dict[NodeKey, bytes]:
         """The WireGuard key of each of these nodes that is a member."""
         table = self.view.members.table
         return {key: table[key].certified.wireguard for key in members if key in table}
 
     def may_use(self, wireguard: bytes, endpoint: Endpoint, now: float) -> bool:
-        """Whether the tunnel with this key may have that endpoint."""
         member = self.view.members.with_wireguard(wireguard)
         return member is not None and self.endpoints.may_use(member, endpoint, now)
 

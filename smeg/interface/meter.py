@@ -6,7 +6,8 @@ member's kernel answers. `smeg/paths/evidence/path_mtu.py` adds larger requests.
 - the routes to and through the member get a smaller MTU (`route_mtus.py`; the Host actor sets those of IPv4);
 - and if even the smallest MTU is too large, `PathsMeasured` makes the Paths actor try WireGuard over TCP.
 
-The path to a device is measured in the same way, but only for the MTU of its routes.
+The path to a device is measured in the same way, but only for the MTU of its routes. Its WireGuard key takes the place
+of a member's key, also in `Route.via`.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ HOST_PING_WAIT = 0.2
 
 
 class PathMeter:
-    """Sends the echo requests of `MeasuredPaths` through one interface, and applies the results."""
+    """Sends the echo requests of `MeasuredPaths` and applies the results. `margin` extends delays on slow links."""
 
     def __init__(
         self, interface: Interface, planner: InterfacePlanner, underlay: Underlay, margin: TimeoutMargin[bytes]
@@ -77,7 +78,7 @@ class PathMeter:
         self._mesh = planner.view.mesh
         self._host_reply_at = inf
         self._agreed_paths: Mapping[NodeKey, object] = {}
-        """The agreed hop and the TCP endpoints of each member that has any."""
+        """The next hop that was negotiated with each member, and its TCP endpoints, if it has any."""
 
     def opened(self) -> None:
         """Forget the MTUs of the routes, because the newly opened interface may be another one."""
@@ -96,28 +97,28 @@ class PathMeter:
         self._paths.restart(members)
 
     def paths_changed(self) -> None:
-        """Measure the paths again that agreements have changed. A changed path to a peer may concern all members."""
+        """Measure the paths again that were renegotiated. A changed path to a peer may concern all members."""
         view, before = self._planner.view, self._agreed_paths
         paths = ((key, (each.agreement.hop_to(key), each.chosen_tcp, each.tcp)) for key, each in view.states.items())
         self._agreed_paths = {key: path for key, path in paths if any(path)}
         changed = changed_keys(before, self._agreed_paths)
-        self._paths.restart(None if any(map(view.members.rings.is_peer, changed)) else changed)
+        concerns_all = any(map(view.members.rings.is_peer, changed))
+        self._paths.restart(None if concerns_all else changed)
 
     def ping_host(self, key: NodeKey, now: float) -> None:
-        """Test whether the host of a member is up."""
         self._send(Echo(key, HOST_PING, SMALL_PROBE))
         self._host_reply_at = now + HOST_PING_WAIT
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Read the replies, send the echo requests that are due, and report the results."""
         if schedule.is_due(self._host_reply_at):
             self._host_reply_at = inf
         out = self._read_replies()
         echoes = self._paths.take_due(schedule)
         for echo in echoes:
             self._send(echo)
-        # While any route has a lower MTU, each round of requests also checks whether the routes have changed.
-        if (echoes and self._route_mtus != {}) or self._paths.sizes() != self._member_mtus:
+        may_have_lower_mtus = self._route_mtus is None or bool(self._route_mtus)
+        # Such routes may have changed, so each round of requests checks them.
+        if (echoes and may_have_lower_mtus) or self._paths.sizes() != self._member_mtus:
             self._apply_route_mtus()
         members = self._planner.view.members
         quality = {key: each for key, each in self._paths.quality().items() if key in members}
@@ -151,8 +152,6 @@ class PathMeter:
 
 
 class Echo(Struct, frozen=True):
-    """An echo request to send."""
-
     to: NodeKey
     number: int
     size: int
@@ -183,6 +182,19 @@ class _Path(Struct):
                 # Before the first answer the tunnel may not be ready yet.
                 if size == SMALL_PROBE and self.round_trips:
                     self.round_trips.append(None)
+
+    def take_due_sizes(self, schedule: Schedule) -> list[int]:
+        if schedule.now < self.begins_at:
+            schedule.wake_at(self.begins_at)
+            return []
+        if schedule.now >= self.used_at + ECHO_INTERVAL and not self.search.is_searching:
+            return []
+        sizes = self.search.take_due(schedule)
+        if schedule.is_due(self.echo_at) or SMALL_PROBE in sizes:
+            # All paths share these times, so that one wake-up serves them.
+            self.echo_at = round(schedule.now / ECHO_INTERVAL + 1) * ECHO_INTERVAL
+            return [*(size for size in sizes if size != SMALL_PROBE), SMALL_PROBE]
+        return sizes
 
 
 class MeasuredPaths:
@@ -228,29 +240,17 @@ class MeasuredPaths:
                 path.restart()
 
     def take_due(self, schedule: Schedule) -> list[Echo]:
-        """The echo requests to send now."""
-        now = schedule.now
         echoes = []
         for key, path in list(self._paths.items()):
-            path.expire(now)
+            path.expire(schedule.now)
             path.is_idle = path.is_idle or schedule.is_due(path.used_at + USED_FOR, USED_FOR / 2)
             if path.is_idle:
                 if schedule.is_due(path.used_at + USED_FOR + REMEMBER_SIZE_FOR):
                     del self._paths[key]
                 continue
-            if now < path.begins_at:
-                schedule.wake_at(path.begins_at)
-                continue
-            if now >= path.used_at + ECHO_INTERVAL and not path.search.is_searching:
-                continue
-            sizes = path.search.take_due(schedule)
-            if schedule.is_due(path.echo_at) or SMALL_PROBE in sizes:
-                # All paths share these times, so that one wake-up serves them.
-                path.echo_at = round(now / ECHO_INTERVAL + 1) * ECHO_INTERVAL
-                sizes = [*(size for size in sizes if size != SMALL_PROBE), SMALL_PROBE]
-            for size in sizes:
+            for size in path.take_due_sizes(schedule):
                 echo = Echo(key, next(self._numbers), size)
-                path.unanswered[echo.number] = size, now
+                path.unanswered[echo.number] = size, schedule.now
                 echoes.append(echo)
         return echoes
 

@@ -70,7 +70,6 @@ class TunnelMonitor:
         self._interval = interval
         self._interface = interface
         self._planner = planner
-        self._endpoints = planner.endpoints
         self._underlay = underlay
         self._margin = TimeoutMargin[bytes]()
         self._searches = EndpointSearches(interface.public_key, self._margin)
@@ -103,10 +102,10 @@ class TunnelMonitor:
         self._down: frozenset[NodeKey] = frozenset()
         self._restarted_member_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
-        self._reports = TunnelReports(planner, self._searches, self._own_endpoints)
+        self._reports = TunnelReports(planner, self._searches, lambda: underlay.own_endpoints(planner.view.listen_port))
 
     def opened(self, now: float) -> None:
-        """Start monitoring the newly opened interface."""
+        """Start monitoring the new interface, and share its UDP port for relayed packets and probes."""
         self.port.opened(self._underlay.open_port(self._planner.view.listen_port))
         self._udp.opened(now)
         self._meter.opened()
@@ -114,6 +113,7 @@ class TunnelMonitor:
             self._poll_at = now + self._interval
 
     def handle(self, message: Message, now: float) -> None:
+        # Earlier failures say nothing about a member once either end has a new address.
         if outdated := self._outdated.apply(message):
             self._udp.forget_failures(outdated, now)
             self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
@@ -192,7 +192,7 @@ class TunnelMonitor:
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
         self._interface.reset_peers(new_by_tcp.values())
         self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
-        self._prober.restart_probed_standby()
+        self._prober.restart_standby_tunnel()
 
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
         """Move the tunnels back to UDP that still send to the local port of a closed tunnel over TCP."""
@@ -237,11 +237,8 @@ class TunnelMonitor:
             missing = self._udp_tester.in_missing_family(endpoints.values())
             self._searches.begin(endpoints, now, unreachable=[key for key, at in endpoints.items() if at in missing])
 
-    def _own_endpoints(self) -> tuple[Endpoint, ...]:
-        return self._underlay.own_endpoints(self._planner.view.listen_port)
-
     def poll_soon(self, now: float) -> None:
-        self._wake_on_traffic(None)
+        self._set_idle(wake_on=None)
         self._poll_by(now + WAKE_DELAY)
 
     def _poll_by(self, at: float) -> None:
@@ -252,19 +249,20 @@ class TunnelMonitor:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
         report, by_tcp = self._reports.last_report, self._planner.view.by_tcp
         has_left_relay = self.handshakes.former_relays.is_monitored
-        is_moving = self._prober.awaits_poll(report.direct_works) or (has_left_relay and not self._is_idle)
-        is_expected = is_moving or now < self._restarted_member_until or self._devices.is_connecting(now)
-        if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
+        is_moving = self._prober.may_prove_direct_path(report.direct_works) or (has_left_relay and not self._is_idle)
+        expects_handshake = now < self._restarted_member_until or self._devices.is_connecting(now)
+        awaits_tcp = any(key in report.silent for key in by_tcp) if by_tcp else report.udp_blocked
+        if is_moving or expects_handshake or awaits_tcp:
             self._poll_by(now + FAST_POLL)
         elif has_left_relay:
             self._poll_by(now + drift.MONITOR_AFTER_MOVE)
         elif self._devices.stands_by and not self.port.is_usable:
             self._poll_by(now + STANDBY_POLL_SECONDS)
 
-    def _wake_on_traffic(self, descriptor: int | None) -> None:
-        """Let the next packet on `descriptor` wake the actor, so that polls can be rare. None turns this off."""
-        self._is_idle = descriptor is not None
-        self._set_descriptors(() if descriptor is None else (descriptor,))
+    def _set_idle(self, wake_on: int | None) -> None:
+        """Poll rarely, and let the next packet on this descriptor wake the actor. None ends the idle state."""
+        self._is_idle = wake_on is not None
+        self._set_descriptors(() if wake_on is None else (wake_on,))
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._expect_handshakes(self.handshakes.act(schedule), schedule.now)
@@ -296,9 +294,9 @@ class TunnelMonitor:
         self._correct_drift(stats, now)
         devices = self._devices.update(stats, now)
         if active:
-            self._wake_on_traffic(None)
+            self._set_idle(wake_on=None)
         elif not self._searches.is_busy:
-            self._wake_on_traffic(self._underlay.traffic_descriptor())
+            self._set_idle(wake_on=self._underlay.traffic_descriptor())
         polled = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
         udp_blocked, diagnoses = self._udp.udp_blocked, self._diagnoses()
@@ -306,7 +304,7 @@ class TunnelMonitor:
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
         self._poll_fast_while_connecting(now)
-        worked = self._endpoints.note_working(answered, stats, view, now)
+        worked = self._planner.endpoints.note_working(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
 
     def _update_searches(
@@ -338,17 +336,18 @@ class TunnelMonitor:
         self._interface.send_keepalives(drift.drifted_from_tcp(view, stats), restart=True)
 
     def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
-        """The diagnoses to report. For a tunnel over TCP, an answered test handshake points to an MTU problem only
-        while large probes are being lost. Before that, UDP may just have come back."""
-        untried = self._planner.view.by_tcp.keys() - self._udp.answering_by_udp
+        """The diagnoses to report. If a tunnel on TCP answers a test by UDP, that suggests an MTU problem. But UDP may
+        just have come back, so this counts only once full-size probes are being sent."""
+        without_large_probes = self._planner.view.by_tcp.keys() - self._udp.answering_by_udp
         found = self._diagnoser.initiator.diagnoses
-        return {key: each for key, each in found.items() if each.cause is not Cause.ANSWERED or key not in untried}
+        premature = {key for key in found.keys() & without_large_probes if found[key].cause is Cause.ANSWERED}
+        return {key: diagnosis for key, diagnosis in found.items() if key not in premature}
 
     def _retry_handshakes(self, searches: Mapping[bytes, Search], now: float) -> None:
         """Restart these tunnels. If a relayed one keeps failing, the idle tunnel with its relay may be the cause. So
         ping the relay: that tells it this node's endpoint, and without a reply its tunnel is suspected."""
         planner = self._planner
-        self.handshakes.restart(self._endpoints.try_next(searches, planner.relayed, planner.view, now))
+        self.handshakes.restart(planner.endpoints.try_next(searches, planner.relayed, planner.view, now))
         failing = (planner.view.members.with_wireguard(key) for key, search in searches.items() if search.retries > 1)
         for relay in sorted({planner.relayed[each.key] for each in failing if each and each.key in planner.relayed}):
             self._meter.ping_host(relay, now)

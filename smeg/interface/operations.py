@@ -3,7 +3,7 @@
 WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its holder. So
 a peer that loses a prefix is changed before the peer that gains it, and no operation here takes a prefix away silently.
 
-New routes are added before old ones are removed, so what stays reachable always has a route. The functions are pure.
+If there are new routes, they are added before old ones are removed, so what stays reachable always has a route.
 """
 
 from __future__ import annotations
@@ -58,22 +58,19 @@ def compute_operations(
     Raises `LocalError` with code `plan-conflict` if `wanted` gives one prefix to two peers.
     """
     link = present.without_peers()
-    operations: list[Operation] = []
-    if _interface_differs(link, wanted):
-        operations.append(SetInterface(wanted.listen_port, wanted.mtu))
+    settings = [SetInterface(wanted.listen_port, wanted.mtu)] if _interface_differs(link, wanted) else []
     routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
     added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
     # If no routes are added, old ones are removed first, because they would shadow those of another interface.
-    operations += removed if not added else []
+    operations: list[Operation] = [*settings] if added else [*settings, *removed]
     keys = sorted({*present.peers, *wanted.peers} if only is None else only)
     operations += [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
     operations += _set_peers(present, wanted, configured, [key for key in keys if key in wanted.peers])
     # The kernel identifies an address without its prefix length, so the old one has to be removed first.
     operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
     operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
-    operations += [*added, *removed] if added else []
-    return tuple(operations)
+    return (*operations, *added, *removed) if added else tuple(operations)
 
 
 def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]]:
@@ -111,23 +108,25 @@ def _interface_differs(present: InterfaceState, wanted: InterfaceState) -> bool:
 def _set_peers(
     present: InterfaceModel, wanted: InterfaceState, configured: Mapping[bytes, Endpoint], keys: Iterable[bytes]
 ) -> list[SetPeer]:
-    """The operations that add and change the wanted peers with these keys."""
-    changes: dict[bytes, SetPeer] = {}
-    for key in keys:
-        change = _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))
-        if change is not None:
-            changes[key] = change
+    compared = ((key, _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))) for key in keys)
+    changes = {key: change for key, change in compared if change is not None}
     _check_owners(present, wanted, changes)
+    return _releases_first(changes, present)
+
+
+def _releases_first(changes: Mapping[bytes, SetPeer], present: InterfaceModel) -> list[SetPeer]:
+    """Order the changes so that a peer gives up a prefix before another one gets it."""
     holders = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
-    losing = {holder for key, holder in holders if holder in changes and holder != key}
-    releases: dict[bytes, SetPeer] = {}
-    for key in (key for key in changes if key in losing):
-        # This peer first gives up the prefixes that others get. It may have to wait for new ones itself.
-        peer = changes[key].peer
+    losing = {holder for key, holder in holders if holder != key}
+    releases, remaining = [], dict(changes)
+    for key, peer in ((key, change.peer) for key, change in changes.items() if key in losing):
         kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)
-        reduced = SetPeer(replace(peer, allowed_ips=kept, endpoint=None))
-        releases[key] = changes[key] if kept == peer.allowed_ips else reduced
-    return [*releases.values(), *(change for key, change in changes.items() if releases.get(key) is not change)]
+        if kept == peer.allowed_ips:
+            releases.append(remaining.pop(key))
+        else:
+            # This peer also gains prefixes, and has to wait until their holders have released them.
+            releases.append(SetPeer(replace(peer, allowed_ips=kept, endpoint=None)))
+    return [*releases, *remaining.values()]
 
 
 def _peer_change(present: WgPeer | None, wanted: WgPeer, configured: Endpoint | None) -> SetPeer | None:

@@ -2,8 +2,8 @@
 
 The result is always equal to that of `desired_state.py`. *Neighbours* are the members with a tunnel. A change affects
 
-- the members whose records, liveness, agreed paths, endpoints or routes have changed;
-- the members whose agreed relay is one of these;
+- the members whose records, liveness, endpoints, routes or path states (`View` describes these) have changed;
+- the members that have agreed with this node to use one of these as their relay;
 - on a peer: the clients whose relay or standby relay is one of these. A peer that joins or returns may also displace
   this node as a client's standby relay, or become the relay of a client whose record lists no live one.
 
@@ -42,7 +42,6 @@ class PlannedPeers:
         self._next_hops: dict[NodeKey, NodeKey] = {}
         self._relayed: TrackedMap[NodeKey, NodeKey] = TrackedMap()
         self._peers: TrackedMap[bytes, WgPeer] = TrackedMap()
-        """The peers for the `_neighbours`."""
         self._routed: Mapping[NodeKey, list[IPv6Network]] = {}
         """The prefixes that the routes give to each neighbour."""
         self._underlay_addresses: list[int] = []
@@ -67,14 +66,15 @@ class PlannedPeers:
         if view.members.decrypting_relays and any(map(view.paths.relays.is_decrypted, affected)):
             return self._plan_from_scratch(view, choose)
         self._view = view
-        gone = self._update_hops(view, affected)
+        old_peer_keys = self._update_hops(view, affected)
         tables, routed = routes_of(view, self.hops, self._neighbours, self._underlay_addresses)
         affected |= changed_keys(self._routed, routed)
         self._routed = routed
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
         addresses = {each.key: [host_prefix(each.address)] for each in neighbours if each.key in self._next_hops}
         peers = member_peers(view, self.hops, neighbours, (addresses, routed), choose)
-        self._peers = self._peers.change({**dict.fromkeys(gone), **peers})
+        deletions = dict.fromkeys(old_peer_keys, None)
+        self._peers = self._peers.change({**deletions, **peers})
         return with_other_peers(view, self.hops, self._peers, tables)
 
     def _plan_from_scratch(self, view: View, choose: ChooseEndpoints) -> InterfaceState | None:
@@ -142,16 +142,16 @@ class PlannedPeers:
 def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeKey, ...]:
     """On a peer: the peers whose changes may give this client another path. This node's own key stands for any peer.
 
-    A client is not recomputed if a joining peer becomes its standby relay in place of another node. That is harmless,
-    because this node cannot become the standby relay while the former one lives."""
+    A joining peer may replace another node as the standby relay. That needs no update, because this node cannot become
+    the standby relay while the replaced one lives."""
     client = view.members.table.get(key)
     if view.is_client or client is None or client.role is not Role.CLIENT:
         return ()
     relays = view.paths.relays.of(client)
     if relays is None:
         return (view.own,)
-    is_unsettled = gets_packets and client.record.via[:1] != (relays.relay,)
-    return (*relays.all(), view.own) if is_unsettled else tuple(relays.all())
+    uses_first_choice = client.record.via[:1] == (relays.relay,)
+    return (*relays.all(), view.own) if gets_packets and not uses_first_choice else tuple(relays.all())
 
 
 class _Dependencies:

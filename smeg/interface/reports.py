@@ -1,6 +1,6 @@
 """Tells the Paths actor what the polls of WireGuard have shown: which tunnels are used, and which do not answer.
 
-A tunnel that does not answer is *silent*. The Paths actor negotiates another path for it.
+A tunnel that does not answer is *silent*. The Paths actor agrees on another next hop with the member.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.interface.drift import roamed_relays
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.tunnels.interface import PeerStats, WgPeer
@@ -35,7 +36,6 @@ class TunnelReports:
         self, planner: InterfacePlanner, searches: EndpointSearches, own_endpoints: Callable[[], tuple[Endpoint, ...]]
     ) -> None:
         self._planner = planner
-        self._endpoints = planner.endpoints
         self._searches = searches
         self._own_endpoints = own_endpoints
         self.last_report = m.TunnelsPolled(planner.view.mesh, {})
@@ -48,20 +48,15 @@ class TunnelReports:
         proven: AbstractSet[NodeKey],
         now: float,
     ) -> m.TunnelsPolled:
-        """Build the report. Also pins the endpoint of members that now send over TCP. `proven` answered a probe."""
+        """Build the report. `proven` are the members that have answered a hole-punching probe."""
         planner, view, last = self._planner, self._planner.view, self.last_report
-        silent = self._endpoints.silences(self._searches.silent, planner.relayed, view)
+        silent = planner.endpoints.silences(self._searches.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         for key in ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys():
-            tunnel = stats.get(view.members[key].certified.wireguard)
-            tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.accepted.get(key, 0))
-            if tunnel is not None and tunnel.endpoint == tcp_endpoint:
-                # The member has begun to send over TCP, which needs no relay.
-                self._endpoints.pin(view.members[key], tcp_endpoint)
-            else:
+            if not self._try_pin_tcp(view.members[key], stats):
                 silent[key] = last.silent.get(key) or m.Silence(now, ())
-        without_relay = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())
-        with_handshake = {key for key, wg in without_relay.items() if wg in stats and stats[wg].age is not None}
+        unrelayed = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())
+        with_handshake = {key for key, wg in unrelayed.items() if wg in stats and stats[wg].age is not None}
         return replace(
             last,
             silent=silent,
@@ -71,12 +66,18 @@ class TunnelReports:
             udp_reach=udp_reach(stats, planned, self._searches.silent),
         )
 
+    def _try_pin_tcp(self, member: Member, stats: Mapping[bytes, PeerStats]) -> bool:
+        """If the member has begun to send over TCP, which needs no relay, keep that endpoint and return True."""
+        tunnel, port = stats.get(member.certified.wireguard), self._planner.tcp.accepted.get(member.key)
+        if tunnel is None or port is None or tunnel.endpoint != Endpoint(LOCALHOST, port):
+            return False
+        self._planner.endpoints.pin(member, Endpoint(LOCALHOST, port))
+        return True
+
     def publish(self, report: m.TunnelsPolled) -> list[Message]:
-        """The report, if it differs enough from the last one."""
-        last, silent = self.last_report, report.silent
-        if replace(report, silent=last.silent) == last and not _has_silence_changed(silent, last.silent):
+        if not _differs_enough(report, self.last_report):
             return []
-        self.last_report = replace(report, own_endpoints=self._own_endpoints() if silent else ())
+        self.last_report = replace(report, own_endpoints=self._own_endpoints() if report.silent else ())
         return [self.last_report]
 
     def _silent_through_relay(self) -> frozenset[NodeKey]:
@@ -87,16 +88,16 @@ class TunnelReports:
     def publish_traffic(self, active: frozenset[NodeKey]) -> list[Message]:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""
         view = self._planner.view
-        negotiates = self._planner.view.is_client or view.direct_candidates or view.agreed_hops
+        negotiates = view.is_client or view.direct_candidates or view.agreed_hops
         if not negotiates or (not active and self.has_reported_traffic):
             return []
         self.has_reported_traffic = True
         return [m.TunnelsUsed(view.mesh, active, self._own_endpoints())]
 
 
-def _has_silence_changed(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Silence]) -> bool:
-    """Whether the silent tunnels have changed enough for another report."""
-    if silent.keys() != before.keys():
+def _differs_enough(report: m.TunnelsPolled, last: m.TunnelsPolled) -> bool:
+    silent, before = report.silent, last.silent
+    if replace(report, silent=before) != last or silent.keys() != before.keys():
         return True
     return len(silent) <= MAX_DETAILED and any(silent[key].tried != before[key].tried for key in silent)
 
@@ -111,9 +112,7 @@ def udp_reach(
         if tunnel.age is not None and tunnel.endpoint is not None and not is_by_tcp(tunnel.endpoint)
         if key not in silent and key in planned and not is_by_tcp(planned[key].endpoint)
     )
-    reach = m.UdpReach.NONE
-    for endpoint in islice(working, MAX_UDP_SAMPLES):
-        if not is_private(endpoint.host):
-            return m.UdpReach.INTERNET
-        reach = m.UdpReach.PRIVATE
-    return reach
+    hosts = [endpoint.host for endpoint in islice(working, MAX_UDP_SAMPLES)]
+    if not hosts:
+        return m.UdpReach.NONE
+    return m.UdpReach.PRIVATE if all(map(is_private, hosts)) else m.UdpReach.INTERNET

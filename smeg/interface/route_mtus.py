@@ -1,6 +1,7 @@
 """Computes the MTU of the kernel routes to and through the members whose path MTU is below that of the interface.
 
 The same holds for a device that has its tunnel with this node. Its WireGuard key takes the place of a member's key.
+`Table.OWN` has the `own_routes`, for packets from this node's own address. The other tables have the `routes`.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from smeg.paths.view import View
 
 def device_routes(view: View, peers: Mapping[bytes, WgPeer]) -> list[Route]:
     """The routes to the devices among these peers of the interface, in both families."""
-    keys = (client.wireguard for client in view.static_clients if client.wireguard in peers)
+    keys = (device.wireguard for device in view.static_clients if device.wireguard in peers)
     devices = (key for key in keys if view.members.with_wireguard(key) is None)
     return [Route(prefix, NodeKey(key)) for key in devices for prefix in peers[key].allowed_ips]
 
@@ -28,7 +29,7 @@ def device_routes(view: View, peers: Mapping[bytes, WgPeer]) -> list[Route]:
 def ipv4_route_mtus(
     view: View, path_mtus: Mapping[NodeKey, int], devices: Iterable[Route] = ()
 ) -> tuple[tuple[IPv4Network, int], ...]:
-    """The MTU by IPv4 destination, sorted. The arguments are those of `ipv6_route_mtus`."""
+    """The MTU by IPv4 destination, sorted. `path_mtus` has the reduced MTUs, and `devices` the `device_routes`."""
     if not path_mtus:
         return ()
     members = (Route(view.ipv4_addresses[key], key) for key in path_mtus if key in view.ipv4_addresses)
@@ -57,15 +58,14 @@ def ipv6_route_mtus(
         for route in routes:
             if route.via not in path_mtus or route.prefix.subnet_of(overlay):
                 continue
-            for kernel_route in ((table, prefix) for prefix in _enclosing(route.prefix) for table in tables):
-                if kernel_route in in_kernel:
-                    mtus[kernel_route] = min(path_mtus[route.via], mtus.get(kernel_route, path_mtus[route.via]))
-                    break
+            # The kernel may have a larger prefix in place of this one: see `desired_state.aggregate`.
+            candidates = ((table, prefix) for prefix in _enclosing(route.prefix) for table in tables)
+            covering = next((candidate for candidate in candidates if candidate in in_kernel), None)
+            if covering is not None:
+                mtus[covering] = min(path_mtus[route.via], mtus.get(covering, path_mtus[route.via]))
     return mtus
 
 
 def _enclosing(prefix: IPv6Network) -> Iterable[IPv6Network]:
-    """This prefix, and the larger ones that the kernel may have in its place (see `desired_state.aggregate`)."""
     yield prefix
-    for length in range(prefix.prefixlen - 1, OVERLAY_BITS - 1, -1):
-        yield prefix.supernet(new_prefix=length)
+    yield from (prefix.supernet(new_prefix=length) for length in reversed(range(OVERLAY_BITS, prefix.prefixlen)))

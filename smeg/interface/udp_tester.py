@@ -44,8 +44,8 @@ class UdpTester:
         """Send a test packet to a member's published endpoints, and to the one that its tunnel has `used`. Returns
         whether this host has an address of the same family as any of them.
 
-        The member's WireGuard roams to the packet's source. From another port than WireGuard's, that makes a relay drop
-        this node's packets for a moment. From WireGuard's port, it would end a tunnel over TCP too early.
+        The member's WireGuard roams to the packet's source. So WireGuard's port sends it if possible, or a relay would
+        drop this node's packets for a moment. A tunnel on TCP is tested from another port, so that it stays on TCP.
         """
         member = self._planner.view.members[key]
         # For a tunnel over TCP, nothing else would notice that the member's host name has a new address.
@@ -59,10 +59,10 @@ class UdpTester:
             for endpoint in endpoints:
                 self._port.send(packet, endpoint)
         self._tests.sent_to(key, now)
-        return not self.in_missing_family(endpoints).issuperset(endpoints)
+        return bool(set(endpoints) - self.in_missing_family(endpoints))
 
     def in_missing_family(self, endpoints: Iterable[Endpoint]) -> set[Endpoint]:
-        """The endpoints among these in whose address family this host has no address."""
+        """The endpoints among these in whose family this host has no address. Empty if none of its own is known."""
         families = {_is_ipv6(own) for own in self._underlay.own_endpoints(self._planner.view.listen_port)}
         return {at for at in endpoints if families and not is_by_tcp(at) and _is_ipv6(at) not in families}
 
@@ -71,28 +71,28 @@ class UdpTester:
         return [*self._underlay.take_other_port_answers(), *self._port.take_answers()]
 
     def evaluate(self, stats: Mapping[bytes, PeerStats], answers: list[tuple[Endpoint, bytes]], now: float) -> None:
-        """Find out which members answer by UDP, pin their endpoints, and mark all tunnels silent if none does."""
+        """Use the endpoints that have answered. If UDP is blocked, count all tunnels as not answering (silent)."""
         view, was_blocked = self._planner.view, self._tests.udp_blocked
-        ages = [each.age for each in stats.values() if each.age is not None and not is_by_tcp(each.endpoint)]
-        if ages:
-            self._tests.handshake_completed(now - min(ages))
-        sources = {endpoint for endpoint, _ in answers if not is_by_tcp(endpoint)}
-        if sources and any(each.endpoint in sources for each in stats.values()):
-            # WireGuard may have refused this answer, because a boot has lost the preshared key. UDP works all the same.
-            self._tests.handshake_completed(now)
+        self._note_handshakes(stats, {source for source, _ in answers if not is_by_tcp(source)}, now)
         for endpoint, packet in answers:
             key = self._tests.receive(packet, now)
-            member = view.members.get(key) if key is not None else None
-            if member is None:
-                continue
-            self._planner.endpoints.pin(member, endpoint)
-            if member.key not in view.by_tcp:
-                self._searches.note_response_from(member.certified.wireguard, endpoint, now)
+            if key is not None and key in view.members:
+                self._planner.endpoints.pin(view.members[key], endpoint)
+                if key not in view.by_tcp:
+                    self._searches.note_response_from(view.members[key].certified.wireguard, endpoint, now)
         self._tests.update(now)
         if self._tests.udp_blocked:
             if not was_blocked and view.is_client:
                 self._suspect_relays(now)
             self._searches.mark_all_silent()
+
+    def _note_handshakes(self, stats: Mapping[bytes, PeerStats], sources: set[Endpoint], now: float) -> None:
+        ages = [each.age for each in stats.values() if each.age is not None and not is_by_tcp(each.endpoint)]
+        if ages:
+            self._tests.handshake_completed(now - min(ages))
+        if sources and any(each.endpoint in sources for each in stats.values()):
+            # WireGuard may have refused this answer, because a boot has lost the preshared key. UDP works all the same.
+            self._tests.handshake_completed(now)
 
     def _suspect_relays(self, now: float) -> None:
         """Test this client's idle tunnels with its relays, because UDP is blocked. Direct paths are left alone: those

@@ -49,7 +49,8 @@ def single_peer_config(
 ) -> str:
     """The config file for a device with a single peer. `added` is the daemon's response to `add-static`, and `plan` the
     interface of that peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
-    mesh, endpoint = plan["mesh"], _first_endpoint(added.get("endpoints"))
+    # A config file has room for only one endpoint per peer.
+    mesh, endpoint = plan["mesh"], next(iter(added.get("endpoints") or ()), "")
     servers = list(dns)
     resolvers = ", ".join(map(_safe, (*servers, f"{mesh.get('name')}.{zone}")))
     addresses = [f"{_safe(added.get('address'))}/128"]
@@ -109,12 +110,6 @@ class DeviceFile(Struct, frozen=True):
         return "\n".join([*map(_safe, lines), ""])
 
 
-def _first_endpoint(endpoints: list[str] | None) -> str:
-    """A config file has room for only one endpoint per peer."""
-    return endpoints[0] if endpoints else ""
-
-
 def _safe(value: object) -> str:
     """Replace control characters with "?"."""
-    text = str(value)
-    return "".join(each if each.isprintable() else "?" for each in text)
+    return "".join(each if each.isprintable() else "?" for each in str(value))

@@ -1,7 +1,8 @@
 """Compares the two digests in a heartbeat with this node's own, and triggers a repair if one stays different.
 
 One digest (`root`) covers the replica of the membership documents, which the Membership actor repairs. The other
-(`states`) covers the members that are reported dead, which `Dissemination` repairs. *Lag* is a node's processing delay.
+(`states`) covers the members that are reported dead, which `Dissemination` repairs. A mismatch may last longer if
+either node has lag (a processing delay). A token bucket, the work budget, limits all repairs together.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ REPAIR_INTERVAL = 5.0
 STRAY_CLIENT_INTERVAL = 0.5
 """Seconds between two repairs with a stray client: one that sends heartbeats here, but belongs to other peers."""
 MAX_UNMONITORED = 1024
-"""The most unmonitored members with a rate limit. The work budget limits all repairs together."""
+"""The most unmonitored members with a rate limit."""
 
 
 class Mismatches:
@@ -83,15 +84,13 @@ class AntiEntropy:
         wait = repair_delay(own_lag, beat.lag)
         if sender in self._probes.monitored:
             repair_root = self._root_mismatches.record_comparison(sender, beat.root == self.root, wait, now)
-            # No update about earlier failures is in flight to a client that has just joined or started.
-            has_just_started = not (beat.states or self._probes.monitored[sender].was_heard)
-            is_new = has_just_started and self._recipients.is_own_client(sender)
+            states_wait = 0.0 if self._is_new_client(sender, beat) else wait
             is_equal = beat.states == self._states.digest
-            repair_states = self._state_mismatches.record_comparison(sender, is_equal, 0.0 if is_new else wait, now)
+            repair_states = self._state_mismatches.record_comparison(sender, is_equal, states_wait, now)
         elif sender in self._recipients.members:
             # The sender believes that this node monitors it, so it has missed some joins or failures.
-            differs = beat.root != self.root and now > self._root_changed_at + wait
-            repair_root = differs and self._root_repairs.take(sender, now)
+            misses_documents = beat.root != self.root and now > self._root_changed_at + wait
+            repair_root = misses_documents and self._root_repairs.take(sender, now)
             misses_reports = self._recipients.is_stray_client(sender) and beat.states != self._states.digest
             repair_states = misses_reports and self._state_repairs.take(sender, now)
         else:
@@ -102,6 +101,11 @@ class AntiEntropy:
         if repair_root and self._recipients.try_spend_on(sender, Cost.REPAIR, now):
             out.append(m.DigestDiffers(self._recipients.mesh, sender))
         return out
+
+    def _is_new_client(self, sender: NodeKey, beat: HeartbeatMessage) -> bool:
+        """Whether a client that this peer monitors has just started. It has missed the floods, so waiting is futile."""
+        is_first_beat, knows_no_failures = not self._probes.monitored[sender].was_heard, beat.states == 0
+        return is_first_beat and knows_no_failures and self._recipients.is_own_client(sender)
 
     def report(self, now: float) -> list[Message]:
         """Report which of the live monitored members have the same replica."""

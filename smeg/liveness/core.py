@@ -56,7 +56,7 @@ MAX_TIMER_DELAY = 0.05
 
 
 class Heartbeat(Scheduled):
-    """Wires the parts together, and dispatches messages and timers to them."""
+    """Dispatches messages and timers to the parts, and sends and answers heartbeats and pings with their help."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class Heartbeat(Scheduled):
     ) -> None:
         """`dead_for`: the seconds for which members had been pruned before this start, by key prefix."""
         self._own = own
-        self._has_heartbeats = detection.fast
+        self._has_heartbeats = has_heartbeats = detection.fast
         self._random = random
         self._states = states = MemberStates(detection.restart_grace)
         self._roll_call = roll_call = RollCall(own, detection.interval)
@@ -80,10 +80,10 @@ class Heartbeat(Scheduled):
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
         self._pruner = pruner = Pruner(roll_call, states, probes)
-        self._leadership = Leadership(own, roll_call, states, isolation, recipients, pruner, random, detection.fast)
+        self._leadership = Leadership(own, roll_call, states, isolation, recipients, pruner, random, has_heartbeats)
         self._hiding = HiddenMembers(own, detection.hide_after, dead_for, roll_call, states, recipients, random)
         self._epochs = Epochs(
-            own, roll_call, states, self._leadership, recipients, probes, pruner, random, detection.fast
+            own, roll_call, states, self._leadership, recipients, probes, pruner, random, has_heartbeats
         )
         self._dissemination = Dissemination(own, roll_call, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
@@ -91,8 +91,8 @@ class Heartbeat(Scheduled):
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states, roll_call)
         self._last_topology: tuple[object, ...] = ()
+        """The member list, the hash rings, the clients on metered links and the silent peers at the last update."""
         self._last_states_version: int | None = None
-        """The inputs of the last update of the recipients."""
         self._updated_at = -UPDATE_EVERY
 
     def begin(self, now: float) -> list[Message]:
@@ -103,11 +103,10 @@ class Heartbeat(Scheduled):
         return []
 
     def handle(self, message: Message, now: float) -> list[Message]:
-        is_overdue = self._deadline is not None and now > self._deadline + MAX_TIMER_DELAY
-        if is_overdue:
-            self._account_for_late_timer(now)
-        out = self._handle(message, now)
-        return [*out, *self.settle(now)] if is_overdue else out
+        if self._deadline is None or now <= self._deadline + MAX_TIMER_DELAY:
+            return self._handle(message, now)
+        self._account_for_late_timer(now)
+        return [*self._handle(message, now), *self.settle(now)]
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -148,14 +147,12 @@ class Heartbeat(Scheduled):
         problem = self._dissemination.alarm.problem
         return () if problem is None else (problem,)
 
-    # Messages from other members.
-
     def _receive_from(self, senders: Sequence[NodeKey], payload: bytes, arrived_at: float, now: float) -> list[Message]:
         try:
-            if payload[:1] != PayloadKind.BEAT.value:
-                out = [message for sender in senders for message in self._receive(sender, payload, arrived_at, now)]
-            else:
+            if payload[:1] == PayloadKind.BEAT.value:
                 out = self._receive_beats(senders, payload, arrived_at, now) if self._has_heartbeats else []
+            else:
+                out = [message for sender in senders for message in self._receive(sender, payload, arrived_at, now)]
         except RemoteError:
             return []
         out += [message for sender in senders[:ASKED_MEMBERS] for message in self._hiding.ask(sender, now)]
@@ -187,7 +184,7 @@ class Heartbeat(Scheduled):
     def _answer_ping(self, sender: NodeKey, now: float) -> list[Message]:
         self._isolation.add_contact(sender)
         if self._recipients.is_own_client(sender):
-            # If this node is behind or thousands ping at once, its next heartbeat answers the clients instead.
+            # If this node is behind or its rate limit is reached, its next heartbeat answers the client instead.
             is_behind = now > self._lag_monitor.read_until(now) + HEARTBEAT_INTERVAL
             if is_behind or not self._recipients.try_spend_on(sender, Cost.PING, now):
                 return []
@@ -213,15 +210,13 @@ class Heartbeat(Scheduled):
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
         is_metered, is_outdated = self._recipients.is_metered_client(sender), beat.states != self._states.digest
         if is_metered and is_outdated and self._recipients.try_spend_on(sender, Cost.HISTORY, now):
-            # A metered client gets no answers to epochs otherwise, and so would not learn that a member is back.
+            # A client on a metered link gets no other answers to epochs, and would not learn that a member is back.
             out.append(self._epochs.send_history(sender))
         is_stray = self._recipients.is_stray_client(sender)
         if is_metered or (is_stray and self._recipients.try_spend_on(sender, Cost.PING, now)):
-            # These clients get no regular heartbeats from this node. The reply brings them the current epoch.
+            # Metered clients and those of other peers (strays) get no regular heartbeats. This tells them the epoch.
             out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.lag(now))))
         return out
-
-    # Members.
 
     def _set_members(self, message: m.MembersChanged, now: float) -> None:
         before, members = self._recipients.members, message.with_hidden
@@ -234,7 +229,8 @@ class Heartbeat(Scheduled):
             clients = (key for key in self._probes.monitored if not members.rings.is_peer(key))
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
         self._recipients.set_members(members)
-        # Answers to epochs refer to a member list shared by all. Older releases keep forgotten ones on it.
+        # Answers to epochs are bitmaps, indexed by rank: the position in a member list that all nodes share. Older
+        # releases keep the members on that list that an admin has removed with `forget`.
         forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
         self._roll_call.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
@@ -258,10 +254,10 @@ class Heartbeat(Scheduled):
         members = self._recipients.members
         silent_peers = NOBODY if self._recipients.is_peer else self._probes.timed_out
         topology = (members.ranks, members.rings, members.metered, silent_peers)
-        only_states_changed = topology == self._last_topology
-        if only_states_changed and self._states.version == self._last_states_version:
+        has_same_topology = topology == self._last_topology
+        if has_same_topology and self._states.version == self._last_states_version:
             return self._report_liveness(silent_peers, now) if self._hiding.is_update_due(schedule) else []
-        pause = self._probes.scan_pause(UPDATE_PAUSE_PER_MEMBER) + (UPDATE_EVERY if only_states_changed else 0.0)
+        pause = self._probes.scan_pause(UPDATE_PAUSE_PER_MEMBER) + (UPDATE_EVERY if has_same_topology else 0.0)
         if not schedule.is_due(self._updated_at + pause):
             return []
         self._last_topology, self._last_states_version = topology, self._states.version
@@ -289,8 +285,6 @@ class Heartbeat(Scheduled):
     def _report_liveness(self, silent_peers: frozenset[NodeKey], now: float) -> list[Message]:
         self._hiding.update(now)
         return self._reports.report_liveness(self._leadership.leader, silent_peers, self._hiding.hidden)
-
-    # Time.
 
     def _account_for_late_timer(self, now: float) -> None:
         """If this process was paused, do not count that time as silence of others: their messages are still unread."""
@@ -323,17 +317,19 @@ class Heartbeat(Scheduled):
         return out
 
     def _reachability(self) -> Reachability:
-        members, is_peer, probes = self._recipients.members, self._recipients.is_peer, self._probes
+        members, is_peer, monitored = self._recipients.members, self._recipients.is_peer, self._probes.monitored
         sources = members.ranks.keys if is_peer else members.rings.peers
         if len(members) < 2 or not sources:
             return Reachability.NONE
-        are_silent = self._isolation.is_active if is_peer else 0 < len(probes.monitored) == len(probes.timed_out)
+        if is_peer:
+            are_silent = self._isolation.is_active
+        else:
+            are_silent = bool(monitored) and all(peer.timed_out for peer in monitored.values())
         are_pruned = all(self._states.is_pruned(key) or key == self._own for key in sources)
         return Reachability.SILENT if are_silent or are_pruned else Reachability.ALIVE
 
     def _poll_timeouts_due(self, schedule: Schedule) -> bool:
-        times = (self._pruner.due_at, self._states.next_expiry)
-        if any(map(schedule.is_due, times)):
+        if schedule.is_due(self._pruner.due_at) or schedule.is_due(self._states.next_expiry):
             return True
         return self._has_heartbeats and self._detector.poll_check_due(schedule, self._may_be_cut_off(schedule.now))
 
@@ -370,9 +366,9 @@ class Heartbeat(Scheduled):
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
-        """While this node is isolated, ping random peers to find some that it can still reach."""
+        """While half of the monitored members are silent, ping random peers to find reachable ones (contacts)."""
         is_client, peers = not self._recipients.is_peer, self._recipients.members.rings.peers
-        pinged = self._isolation.take_due_pings(peers, schedule, self._hiding.hidden, is_client)
+        pinged = self._isolation.take_due_pings(peers, schedule, self._hiding.hidden, is_client=is_client)
         # A client's own peers get its pings anyway if they are silent, and may be silent because they are overloaded.
         own_peers = self._probes.monitored if is_client else ()
         others = [key for key in pinged if key != self._own and key not in own_peers]

@@ -29,7 +29,7 @@ RECENT_FOR = 2.0
 PARTITION_THRESHOLD = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
-"""So many failure reports in an anti-entropy repair cost one unit of the work budget."""
+"""So many failure reports in an anti-entropy repair cost one token of the rate limit on all extra work."""
 
 
 class Dissemination:
@@ -82,10 +82,8 @@ class Dissemination:
         self.alarm.update(self._recipients.members, now)
         return out
 
-    # Updates about other members.
-
     def declare(self, member: NodeKey, state: MemberState, now: float) -> list[Message]:
-        """Apply and flood the state on which the observers of a member agree."""
+        """Apply and flood the state on which the peers that monitor a member agree."""
         report = StateUpdate(member, self._states.incarnation(member), self._roll_call.epoch, state)
         if not report.incarnation and now < self._startup_until:
             self._early_reports[member] = report
@@ -106,27 +104,31 @@ class Dissemination:
                 missed_refutations.append(refutation)
             elif update.member == self._own:
                 out += self._refute(update, sender, now)
-            elif (report := self._reissue_early_report(update, sender)) is not None:
-                self._states.merge(report, now, self._is_outdated(report))
-                out += self._send([report.member], [report])
-            elif self._is_plausible(update) and not self._try_hold_back(update, sender, now):
-                self._apply(update, sender, now)
             else:
-                # Older releases still send updates about members that were garbage-collected (forgotten) here.
-                self._states.merge_if_forgotten(update)
+                out += self._receive_about_other(update, sender, now)
         if missed_refutations and self._recipients.try_reserve_reply(sender, now):
             out += self._send([sender], missed_refutations)
         return out + self._flood(now)
 
-    def _reissue_early_report(self, update: StateUpdate, sender: NodeKey) -> StateUpdate | None:
-        """If `update` refutes one of the `_early_reports`, take that report and give it `update`'s incarnation. A
-        forwarded refutation may predate this node's start. A member that is really alive refutes the report again."""
-        report = self._early_reports.pop(update.member, None) if update.state is MemberState.ALIVE else None
-        if report is None or report is not self._states.failure_reports.get(update.member):
-            return None
-        if sender == update.member or update.epoch > report.epoch or not self._states.is_newer(update):
-            return None
-        return StateUpdate(update.member, update.incarnation, report.epoch, report.state)
+    def _receive_about_other(self, update: StateUpdate, sender: NodeKey, now: float) -> list[Message]:
+        early = self._early_reports.pop(update.member, None) if update.state is MemberState.ALIVE else None
+        if early is not None and self._is_stale_refutation(update, early, sender):
+            # Repeat the report with the right incarnation. A member that is really alive refutes it again.
+            report = StateUpdate(update.member, update.incarnation, early.epoch, early.state)
+            self._states.merge(report, now, self._is_outdated(report))
+            return self._send([report.member], [report])
+        if not self._is_plausible(update):
+            # Older releases still send updates about members that an admin has removed with `forget`.
+            self._states.merge_if_forgotten(update)
+        elif not self._try_hold_back(update, sender, now):
+            self._apply(update, sender, now)
+        return []
+
+    def _is_stale_refutation(self, update: StateUpdate, report: StateUpdate, sender: NodeKey) -> bool:
+        """Whether `update` would clear this node's `report`, although it may be older than this node's start."""
+        may_be_old = sender != update.member and update.epoch <= report.epoch
+        is_in_force = report is self._states.failure_reports.get(update.member)
+        return may_be_old and is_in_force and self._states.is_newer(update)
 
     def _is_plausible(self, update: StateUpdate) -> bool:
         """Whether the update is about a member, and not from an epoch so far ahead that it would beat all true ones."""
@@ -156,17 +158,15 @@ class Dissemination:
             self._enqueue(update, source, now)
         return self._damping.is_held(member)
 
-    # Refutation.
-
     def _refute(self, update: StateUpdate, sender: NodeKey, now: float) -> list[Message]:
         """Refute an update that reports this node as failed, by a higher incarnation or by a new epoch."""
         if update.state is MemberState.ALIVE:
             return []
         self.alarm.count(sender, update.raw, now)
         after_partition = len(self._states.offline) > PARTITION_THRESHOLD or now < self._partition_until
-        # This node's answer to a later epoch refutes the update, but the newest answer may need a whole interval.
-        answered = self._roll_call.epoch if after_partition else self._roll_call.epoch - 1
-        if answered > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
+        # An answer to a later epoch refutes the update. But the newest answer may need a whole interval to spread.
+        last_answered_epoch = self._roll_call.epoch if after_partition else self._roll_call.epoch - 1
+        if last_answered_epoch > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
             return []
         epoch = max(self._roll_call.epoch, update.epoch)
         if update.state is MemberState.DEAD and after_partition:
@@ -181,8 +181,6 @@ class Dissemination:
             return []
         report = self._states.failure_reports.get(member)
         return [*self._send([member], [] if report is None else [report]), self._epochs.send_history(member)]
-
-    # Sending.
 
     def _enqueue(self, update: StateUpdate, source: NodeKey | None, now: float) -> None:
         self._queue[update.member] = (update, source)
@@ -203,8 +201,7 @@ class Dissemination:
         """Send the queued updates to the neighbours, unless the last flood was just now."""
         if not self._queue or now < self._flooded_at + FLOOD_EVERY:
             return []
-        queued = self._queue.values()
-        self._queue = {}
+        queued, self._queue = self._queue.values(), {}
         self._flooded_at = now
         sources = {source for _, source in queued}
         self._client_queue.update((update.member, update) for update, _ in queued)

@@ -9,6 +9,7 @@
 A client sends its peers only the answers that their messages lack. That is usually nothing, but it connects two peers
 that cannot reach each other. A heartbeat also counts as an answer, because a live member's answer may be late.
 `roll_call` stores the answers as bitmaps, indexed by each member's *rank*, and `leader` decides when an epoch starts.
+If the leader is overdue, another node starts one as a *challenge*, which the leader has to answer or be pruned.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from smeg.liveness.probes import Probes
 from smeg.liveness.pruning import Pruner
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.roll_call import FAN_OUT, SILENT_EPOCHS, RollCall, read
+from smeg.model.membership.members import Ranks
 from smeg.schedule import Schedule
 
 RECONNECT_EVERY = 2.0
@@ -62,41 +64,41 @@ class Epochs:
         self._has_heartbeats = has_heartbeats
         self._random = random
         self._unforwarded_epochs: set[int] = set()
-        """The epochs with answers that have not been forwarded yet."""
         self._forward_at: float | None = None
         self._forward_to_all = False
         self._to_clients_at: float | None = None
         self._fetch_at: float | None = None
-        self._has_fetched = False
+        self._has_requested_answers = False
         self._announce_at: float | None = None
         self._reconnect_at: float | None = None
         self._cached_offline_bits = 0
-        self._cached_for: object = None
+        self._cached_for: tuple[int, Ranks] | None = None
 
     def begin(self, now: float) -> None:
         self._announce_at = now + self._random.uniform(0, self._roll_call.interval)
 
-    # Receiving.
-
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """Merge the answers that another member has collected. Raises `RemoteError`."""
-        epoch, tag, answers = read(items)
+        epoch, member_list_hash, answers = read(items)
         self._roll_call.validate_epoch(epoch)
-        is_attached = self._recipients.is_attached(sender)
-        # Between a client and its peer, heartbeats carry the epoch. So an old epoch means only that a queue was long.
-        tolerance = SILENT_EPOCHS if is_attached and self._has_heartbeats else 0
+        # A client and its own peers are attached: heartbeats carry the epoch, so an old one means only a long queue.
+        tolerance = SILENT_EPOCHS if self._has_heartbeats and self._recipients.is_attached(sender) else 0
         is_behind = epoch < self._roll_call.epoch - tolerance
         out = self.enter_if_new(epoch, sender, now)
-        new_answers = self._roll_call.merge(tag, answers) + self._roll_call.add_answer(sender, epoch)
+        new_answers = self._roll_call.merge(member_list_hash, answers) + self._roll_call.add_answer(sender, epoch)
         self._note_new_answers(new_answers, sender, now)
         if is_behind and self._recipients.try_reserve_reply(sender, now):
             return [*out, self.send_history(sender)]
-        if not answers:
+        if answers:
+            lacks_some = not self._forwards(sender) and self._roll_call.is_incomplete(epoch, member_list_hash, answers)
+            must_reply = lacks_some and not self._recipients.is_metered
+        else:
             # A message without answers is a request for them.
-            may_reply = not is_behind and self._recipients.try_reserve_reply(sender, now)
-            return out + self._send_last_two([sender]) if may_reply else out
-        is_incomplete = not self._forwards(sender) and self._roll_call.is_incomplete(epoch, tag, answers)
-        return out + self._send_last_two([sender]) if is_incomplete and not self._recipients.is_metered else out
+            must_reply = not is_behind and self._recipients.try_reserve_reply(sender, now)
+        if must_reply:
+            # With short intervals, an epoch begins before the last one is complete. So send both.
+            out += self._send([sender], {self._roll_call.epoch - 1, self._roll_call.epoch})
+        return out
 
     def heartbeat_received(self, sender: NodeKey, epoch: int, now: float) -> list[Message]:
         out = self.enter_if_new(epoch, sender, now)
@@ -106,8 +108,7 @@ class Epochs:
 
     def _forwards(self, source: NodeKey) -> bool:
         """Whether this node forwards the epochs and answers that come from this member."""
-        recipients = self._recipients
-        return recipients.is_peer or not recipients.is_attached(source) or self._leadership.is_challenged
+        return self._recipients.is_peer or not self._recipients.is_attached(source) or self._leadership.is_challenged
 
     def _note_new_answers(self, new_answers: list[tuple[int, int]], source: NodeKey, now: float) -> None:
         for epoch, bits in new_answers:
@@ -128,13 +129,16 @@ class Epochs:
         out: list[Message] = [m.EpochSeen(recipients.mesh, epoch)]
         if recipients.is_metered:
             return out
+        # Epochs are further apart in an idle mesh. Look ahead, because it may become idle before the next one.
+        until_next_epoch = self._leadership.epoch_interval(now + 2 * interval)
         if self._has_heartbeats:
-            self._announce_at = now + self._leadership.epoch_interval(now + 2 * interval) + interval
-        self._fetch_at, self._has_fetched = now + FETCH_AFTER * self._roll_call.grace, False
+            self._announce_at = now + until_next_epoch + interval
+        self._fetch_at, self._has_requested_answers = now + FETCH_AFTER * self._roll_call.grace, False
         if self._forwards(source):
             self._forward_soon(epoch, now)
             out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
-        if self._leadership.epoch_interval(now + 2 * interval) > interval or self._missing_twice():
+        next_epoch_is_too_late = until_next_epoch > interval or bool(self._missing_twice())
+        if next_epoch_is_too_late:
             self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._roll_call.grace)
         return out
 
@@ -163,7 +167,7 @@ class Epochs:
         """Bring the offline members among those that have answered an epoch back online."""
         for key in self._roll_call.keys(bits & self._offline_bits()):
             if self._states.apply_answer(key, epoch):
-                # The answer may be old, and the member may not have had time to answer later epochs.
+                # The answer may be old, and the member may not have had time for later epochs. Excuse it from them.
                 self._roll_call.exempt(key)
                 # A partition may be ending, and everybody should learn that soon.
                 self._forward_to_all = True
@@ -174,8 +178,6 @@ class Epochs:
         if self._cached_for != inputs:
             self._cached_for, self._cached_offline_bits = inputs, self._roll_call.ranks.bits(self._states.offline)
         return self._cached_offline_bits
-
-    # Time.
 
     def act(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """Run the timers. A client on a metered link has none: its peers answer for it, and send it the failures."""
@@ -204,8 +206,6 @@ class Epochs:
             silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
         self._pruner.add(silent, epochs.start, epoch, now)
 
-    # Sending.
-
     def _forward_soon(self, epoch: int, now: float) -> None:
         self._unforwarded_epochs.add(epoch)
         if self._forward_at is None:
@@ -224,14 +224,14 @@ class Epochs:
     def _request_missing(self, now: float) -> list[Message]:
         """Request the missing answers of live members, as long as they would still come in time."""
         roll_call = self._roll_call
-        if not (self._missing_twice() or self._leadership.is_challenge_open()):
+        if not (self._missing_twice() or self._leadership.awaits_leader()):
             self._fetch_at = None
             return []
         again = now + FETCH_EVERY * roll_call.grace
         self._fetch_at = again if again < roll_call.answers_due_at() else None
         # Some of an isolated client's candidates may be gone, and a bad random pick must not get the leader pruned.
-        asks_all = self._has_fetched and not self._recipients.is_peer and self._leadership.is_challenge_open()
-        self._has_fetched = True
+        asks_all = self._has_requested_answers and not self._recipients.is_peer and self._leadership.awaits_leader()
+        self._has_requested_answers = True
         candidates = self._recipients.for_answers()
         return self._recipients.send_all(candidates if asks_all else self._sample(candidates), roll_call.request())
 
@@ -244,9 +244,8 @@ class Epochs:
 
     def _reconnect(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
-        would bring them together. `hiding` dials the `hidden` (long-dead ephemeral) peers, less often."""
-        offline = self._states.offline
-        members = self._recipients.members
+        would bring them together. `hiding.py` dials the long-dead ephemeral peers (`hidden`), less often."""
+        offline, members = self._states.offline, self._recipients.members
         if len(offline) <= len(hidden):
             self._reconnect_at = None
         elif self._reconnect_at is None:
@@ -273,10 +272,6 @@ class Epochs:
         recipients, epoch = self._recipients, self._roll_call.epoch
         payload = self._roll_call.message(range(epoch - SILENT_EPOCHS + 1, epoch + 1))
         return recipients.send_all(recipients.clients_for_answers(), payload, is_replaceable=True)
-
-    def _send_last_two(self, to: list[NodeKey]) -> list[Message]:
-        """Send two epochs' answers, because with short intervals an epoch begins before the last one is complete."""
-        return self._send(to, {self._roll_call.epoch - 1, self._roll_call.epoch})
 
     def _send(self, to: Sequence[NodeKey], epochs: Iterable[int]) -> list[Message]:
         return self._recipients.send_all(to, self._roll_call.message(epochs)) if to else []

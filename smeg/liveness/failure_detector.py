@@ -1,14 +1,15 @@
 """Pings silent members, suspects those that time out, and declares a member dead when a quorum of its observers agrees.
 
-1. A member's heartbeats stop. Its observers, the peers that monitor it, ping it until its timeout is over (`probes`).
+1. A member's heartbeats stop. Its observers, which hash rings choose among the peers, ping it until its timeout.
 2. Each observer that has got no pong suspects the member, unless its own link may be down (`local_health`). It sends
    the suspicion only to the other observers.
-3. The quorum is half of all observers, and at least two. Observers that failed recently count towards the half, because
-   they may have failed together with the member.
+3. The quorum is half of the observers, but at most four. Observers that failed recently count towards it, because they
+   may have failed together with the member. Still, two observers have to suspect the member, unless it has only one.
 4. `dissemination` floods the new state to all members, which prune the member.
 
 If the member's host refuses connections (`monitored_links`) or answers a ping through the tunnel, two observers are
-enough to declare that only its daemon is down. `host_probes` notices when such a host stops answering.
+enough to declare that only its daemon is down. `host_probes` notices when such a host stops answering, unless its link
+is metered (paid by volume).
 """
 
 from __future__ import annotations
@@ -54,8 +55,6 @@ class Suspicion(Struct, frozen=True):
 
 
 class Suspicions:
-    """Which observers suspect which members."""
-
     def __init__(self) -> None:
         self.own: dict[Suspicion, float] = {}
         """This node's suspicions, and when to send each again."""
@@ -66,7 +65,7 @@ class Suspicions:
         """The suspicions that have waited longest come first."""
         return sorted((suspicion for suspicion, at in self.own.items() if at <= now), key=self.own.__getitem__)
 
-    def is_own(self, suspicion: Suspicion, now: float) -> bool:
+    def is_own_fresh(self, suspicion: Suspicion, now: float) -> bool:
         """Whether this node's suspicion is fresh. If it was not repeated in time, an unread message may disprove it."""
         sent_at = self.own.get(suspicion, -inf) - RESEND_EVERY
         return now < sent_at + SUSPICION_LIFETIME
@@ -182,8 +181,6 @@ class FailureDetector:
         return out
 
     def _ping(self, read_until: float, now: float) -> list[Message]:
-        """Ping the silent members. Also alert a silent peer's other observers, which may get no heartbeats from it."""
-        members = self._recipients.members
         silent = self._probes.take_due_pings(read_until, now)
         if not silent:
             return []
@@ -193,21 +190,26 @@ class FailureDetector:
         if not self._recipients.is_peer and any(self._probes.monitored[key].pings == 1 for key in silent):
             out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
         for key in silent:
-            if not members.rings.is_peer(key):
-                # A client's host is also pinged through the tunnel, to tell a dead host from a stopped daemon.
-                if self._budget.try_spend(Cost.HOST_PROBE, now, is_essential=False):
-                    out.append(m.HostProbeNeeded(self._recipients.mesh, key))
-            elif self._probes.needs_alert(key, read_until) and not members.has_v0_1_member:
-                milliseconds = round(1000 * self._probes.monitored[key].silence(read_until)).to_bytes(4, "big")
-                out += self._send_to_observers(key, pack(PayloadKind.MISSED, [key, milliseconds]))
+            is_peer = self._recipients.members.rings.is_peer(key)
+            out += self._alert_observers(key, read_until) if is_peer else self._ping_host(key, now)
         return out
 
+    def _alert_observers(self, peer: NodeKey, read_until: float) -> list[Message]:
+        """Tell a silent peer's other observers, which may get no heartbeats from it."""
+        if not self._probes.needs_alert(peer, read_until) or self._recipients.members.has_v0_1_member:
+            return []
+        milliseconds = round(1000 * self._probes.monitored[peer].silence(read_until)).to_bytes(4, "big")
+        return self._send_to_observers(peer, pack(PayloadKind.MISSED, [peer, milliseconds]))
+
+    def _ping_host(self, client: NodeKey, now: float) -> list[Message]:
+        """Ping a client's host through the tunnel, to tell a dead host from a stopped daemon."""
+        is_allowed = self._budget.try_spend(Cost.HOST_PROBE, now, is_essential=False)
+        return [m.HostProbeNeeded(self._recipients.mesh, client)] if is_allowed else []
+
     def _probe_hosts(self, now: float) -> list[Message]:
-        due, gone = self._host_probes.take_due(now)
-        out: list[Message] = [
-            m.HostProbeNeeded(self._recipients.mesh, key) for key in due if key in self._monitored_hosts
-        ]
-        for key in gone:
+        mesh, due = self._recipients.mesh, self._host_probes.take_due(now)
+        out: list[Message] = [m.HostProbeNeeded(mesh, key) for key in due.to_probe if key in self._monitored_hosts]
+        for key in due.gone:
             self._suspicions.own.pop(Suspicion(key, MemberState.DAEMON_DOWN), None)
             out += self._suspect_once(Suspicion(key, MemberState.DEAD), now)
         return out
@@ -230,8 +232,8 @@ class FailureDetector:
     def announce_restart(self) -> list[Message]:
         """Tell the observers that this daemon goes down while its host stays up. They cannot dial a host behind NAT."""
         payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
-        to = [*self._recipients.for_heartbeats(is_quiet=False), *self._recipients.clients_for_answers()]
-        return self._recipients.send_all(to, payload)
+        all_observers = self._recipients.for_heartbeats(is_quiet=False)
+        return self._recipients.send_all([*all_observers, *self._recipients.clients_for_answers()], payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
         return [] if suspicion in self._suspicions.own else self._suspect(suspicion, now)
@@ -316,7 +318,7 @@ class FailureDetector:
 
     def _suspecting(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
         others = self._suspicions.confirmations(suspicion, now - self._lag_monitor.lag(now))
-        return others | {self._own} if self._suspicions.is_own(suspicion, now) else others
+        return others | {self._own} if self._suspicions.is_own_fresh(suspicion, now) else others
 
     def _has_min_suspecting(self, suspecting: set[NodeKey], member: NodeKey) -> bool:
         return self._own in suspecting and len(suspecting) >= min(MIN_SUSPECTING, len(self._observers(member)))

@@ -49,10 +49,7 @@ class FalseDeathAlarm:
         counts = Counter(sender for _, _, sender in self._reports)
         if self.culprit in counts:
             return
-        before = self.culprit
         self.culprit = next((sender for sender, count in counts.most_common(1) if count >= FALSE_REPORTS), None)
-        if self.culprit == before:
-            return
         member = members.get(self.culprit) if self.culprit is not None else None
         if member is None:
             self.problem = None

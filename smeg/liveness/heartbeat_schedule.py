@@ -1,12 +1,12 @@
 """Decides when this node sends heartbeats, and to which of its observers (the members that monitor it).
 
-While nothing changes, only the two primary observers get heartbeats; after a change, all do. The observers are split
-into two halves, and the second half gets each heartbeat half a second later.
+While nothing changes, only the two primary observers get heartbeats, and rarely if this node's link is metered (paid by
+volume). After a change, all do. Half of the observers get each heartbeat half a second later than the others.
 
 The CPU wake-up is most of a heartbeat's cost, so sending and receiving are coalesced. Each peer shifts its heartbeats
-to the phase at which the last epoch (a round of the mesh-wide roll call) arrived, which is about the same on all peers,
-whatever their clocks say. A heartbeat that is nearly due goes out when another one arrives. A client reads heartbeats
-only when it sends one or is about to ping, so it sends shortly after its peers.
+to the phase at which the last epoch (a round of a mesh-wide liveness check) arrived. That is about the same on all
+peers, whatever their clocks say. A heartbeat that is nearly due goes out when another one arrives. A client reads
+heartbeats only when it sends one or is about to ping, so it sends shortly after its peers.
 
 A peer with hundreds of clients serves them round-robin: each gets only every second or third heartbeat
 (`heartbeat_turns`). These clients keep their own phase, because thousands of heartbeats must not reach a peer at once.
@@ -27,14 +27,15 @@ from smeg.schedule import Schedule
 EARLY_SECONDS = 0.08
 """A heartbeat goes out up to this long before its time."""
 MAX_SHIFT_SECONDS = 0.04
-"""One heartbeat moves at most this far towards its phase. Together with `EARLY_SECONDS`, that is half of
-the delay after which an observer pings."""
+"""The most by which one heartbeat moves towards its phase. This plus `EARLY_SECONDS` is half of the delay that an
+observer tolerates before it pings."""
 TO_ALL_FOR = 2.5 * HEARTBEAT_INTERVAL
 """Seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
 TO_ALL_EVERY = 120.0
 """Seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
 CLIENT_PHASE = 0.2
-"""Seconds by which a client follows a peer, less `EARLY_SECONDS`: halfway from its heartbeat to the first ping."""
+"""Seconds from a peer's heartbeat to its client's. The client sends `EARLY_SECONDS` sooner, which is halfway to the
+time at which it would ping the peer."""
 
 
 class HeartbeatSchedule:
@@ -46,7 +47,7 @@ class HeartbeatSchedule:
         self.next_at: float | None = None
         self._second_half: tuple[NodeKey, ...] = ()
         self._second_half_at: float | None = None
-        self._last_contents: object = None
+        self._last_contents: tuple[object, tuple[NodeKey, ...]] | None = None
         """The digests and the lag (processing delay) in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
         self._round = 0
@@ -61,7 +62,6 @@ class HeartbeatSchedule:
         self._coalesce_for = jitter * EARLY_SECONDS
 
     def note_epoch(self, epoch: int, now: float) -> None:
-        """Note when the current epoch has reached this node."""
         if epoch != self._epoch:
             self._epoch, self._epoch_began = epoch, now
 
@@ -99,8 +99,8 @@ class HeartbeatSchedule:
         """The seconds by which to shift the next heartbeat towards the common phase."""
         phase = self._epoch_began
         if not self._recipients.is_peer:
-            heard = (peer for peer in self._probes.monitored_peers if peer.was_heard and not peer.pings)
-            phase = next((peer.last_seen + CLIENT_PHASE for peer in heard if not peer.lag), None)
+            on_time = (peer for peer in self._probes.monitored_peers if peer.was_heard and not (peer.pings or peer.lag))
+            phase = next((peer.last_seen + CLIENT_PHASE for peer in on_time), None)
         if phase is None or self._recipients.is_metered:
             return 0.0
         return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(phase - planned, HEARTBEAT_INTERVAL)))
@@ -113,6 +113,7 @@ class HeartbeatSchedule:
             self._last_contents = current
             self._to_all_until = now + TO_ALL_FOR
         elif now > self._to_all_until + TO_ALL_EVERY and not is_metered:
+            # The deadline is inclusive, so exactly this heartbeat goes to all.
             self._to_all_until = now
 
     def take_client_turn(self) -> list[NodeKey]:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
+from math import inf
 from random import Random
 
 from smeg.core import Message
@@ -66,12 +67,10 @@ class HiddenMembers:
         """The ephemeral members that are pruned, hidden or not."""
         self._hide_at: float | None = None
         self._dial_at: float | None = None
-        self._asking_until: float | None = None
-        """None until this node has the documents of the mesh."""
+        self._has_documents = False
+        self._asking_until = -inf
         self._asked: set[NodeKey] = set()
         self._reply_limits = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_REQUESTERS)
-
-    # Hiding.
 
     def update(self, now: float) -> None:
         """Recompute `hidden`, after the members or their states have changed."""
@@ -99,20 +98,18 @@ class HiddenMembers:
         self._dial_at = schedule.now + DIAL_INTERVAL_SECONDS
         members = self._recipients.members
         peers = [key for key in self._pruned_since if key in self.hidden and members.rings.is_peer(key)]
-        online = len(members) - len(self._states.offline)
-        if self._recipients.is_metered or self._random.random() * online >= DIALLING_NODES * len(peers):
-            return []
-        return [self._recipients.send(self._random.choice(peers), self._roll_call.history())] if peers else []
-
-    # After a start.
+        online, wanted_dials = len(members) - len(self._states.offline), DIALLING_NODES * len(peers)
+        is_own_turn = not self._recipients.is_metered and self._random.random() * online < wanted_dials and bool(peers)
+        return [self._recipients.send(self._random.choice(peers), self._roll_call.history())] if is_own_turn else []
 
     def documents_complete(self, now: float) -> list[Message]:
         """Start asking, now that this node knows all members. Only the first call does anything."""
         own = self._recipients.members.get(self._own)
-        if self._asking_until is not None or own is None:
+        if self._has_documents or own is None:
             return []
-        has_ephemeral = any(member.is_ephemeral for member in self._recipients.members.table.values())
-        self._asking_until = now + ASKING_SECONDS if has_ephemeral else now
+        self._has_documents = True
+        if any(member.is_ephemeral for member in self._recipients.members.table.values()):
+            self._asking_until = now + ASKING_SECONDS
         self._prune_long_dead(self._dead_for, now)
         # A node that has just joined has not heard from anybody else yet.
         admitter = own.certified.countersigner
@@ -120,7 +117,7 @@ class HiddenMembers:
 
     def ask(self, key: NodeKey, now: float) -> list[Message]:
         """Ask a member that is probably alive for its long-dead members, unless enough members were asked."""
-        if self._asking_until is None or now >= self._asking_until or len(self._asked) >= ASKED_MEMBERS:
+        if now >= self._asking_until or len(self._asked) >= ASKED_MEMBERS:
             return []
         member = self._recipients.members.get(key)
         if member is None or key in self._asked or member.record.protocol < Since.EPHEMERAL:
@@ -132,13 +129,14 @@ class HiddenMembers:
         """Handle a `PRUNED_EPHEMERALS` request, which has no items, or a reply. Raises `RemoteError`."""
         if any(len(item) != _ENTRY.size for item in items):
             raise RemoteError("malformed", "the list of dead members cannot be read")
-        if not items and self._pruned_since and self._reply_limits.take(sender, now):
-            entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
-            payloads = chunks(PayloadKind.PRUNED_EPHEMERALS, entries)
-            return [self._recipients.send(sender, payload) for payload in payloads]
-        if sender in self._asked and self._asking_until is not None and now < self._asking_until:
-            self._prune_long_dead(dict(map(_ENTRY.unpack, items)), now)
-        return []
+        if items:
+            if sender in self._asked and now < self._asking_until:
+                self._prune_long_dead(dict(map(_ENTRY.unpack, items)), now)
+            return []
+        if not self._pruned_since or not self._reply_limits.take(sender, now):
+            return []
+        entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
+        return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)]
 
     def _prune_long_dead(self, dead_for: Mapping[bytes, float], now: float) -> None:
         members, last_missed = self._recipients.members, self._roll_call.epoch - 1

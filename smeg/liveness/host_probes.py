@@ -1,13 +1,14 @@
 """Schedules ICMP pings through the tunnel to a client whose daemon is silent, to notice when its host fails, too.
 
-One reply says little about the future: a laptop that suspends stops its processes before its network, and a peer that
-has no gossip connection with a client never hears its daemon. So a reply counts only for a few seconds, unless the
-client's daemon is declared down. Then the host has to go on answering. Times are monotonic seconds.
+One reply is not enough: a laptop that suspends stops its processes before its network, and a peer without a gossip
+connection to a client never hears its daemon. So the host has to go on answering. This module counts the unanswered
+probes. The caller sends them, and reports replies only once the daemon is declared down. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container, Iterator
+from typing import NamedTuple
 
 from msgspec import Struct
 
@@ -21,6 +22,11 @@ MAX_UNANSWERED = 4
 class _Host(Struct):
     probe_at: float
     unanswered: int = 0
+
+
+class DueHosts(NamedTuple):
+    to_probe: list[NodeKey]
+    gone: list[NodeKey]
 
 
 class HostProbes:
@@ -46,12 +52,11 @@ class HostProbes:
     def due_times(self) -> Iterator[float]:
         return (host.probe_at for host in self._hosts.values())
 
-    def take_due(self, now: float) -> tuple[list[NodeKey], list[NodeKey]]:
-        """The hosts to probe now, and the hosts that count as gone from now on."""
+    def take_due(self, now: float) -> DueHosts:
         due = [key for key, host in self._hosts.items() if host.probe_at <= now]
         gone = [key for key in due if self._hosts[key].unanswered >= MAX_UNANSWERED]
         for key in due:
             self._hosts[key] = _Host(now + PROBE_INTERVAL, self._hosts[key].unanswered + 1)
         for key in gone:
             self.forget(key)
-        return [key for key in due if key in self._hosts], gone
+        return DueHosts(to_probe=[key for key in due if key in self._hosts], gone=gone)

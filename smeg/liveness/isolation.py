@@ -29,7 +29,7 @@ LATER_PINGS = 4
 """A round has `EAGER_PINGS` pings at first, and `LATER_PINGS` after `EAGER_ROUNDS` rounds."""
 ENOUGH_CONTACTS = 12
 MAX_CONTACTS = 24
-"""Above `ENOUGH_CONTACTS`, at which pinging stops, because members also become contacts by pinging this node."""
+"""Pinging stops at `ENOUGH_CONTACTS`. Members that ping this node still become contacts, up to `MAX_CONTACTS`."""
 CONTACTS_KEPT_FOR = 30.0
 """Seconds for which contacts are kept after the isolation has ended, because they may still be isolated."""
 
@@ -69,8 +69,9 @@ class Isolation:
             self.contacts.remove(key)
 
     def take_due_pings(
-        self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY, is_client: bool = False
+        self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY, *, is_client: bool = False
     ) -> list[NodeKey]:
+        """The random peers to ping now. Contacts are left out, and so are the long-dead ephemeral peers in `hidden`."""
         if self.since is None or not schedule.is_due(self._ping_at):
             return []
         pause = client_ping_pause(schedule.now - self.since) if is_client else 0.0

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import deque
 from heapq import nlargest
+from typing import NamedTuple
 
 from smeg import messages as m
 from smeg.core import Message
@@ -28,18 +29,21 @@ MAX_COUNTED_PAUSE = 2.0
 """Seconds that one late timer adds at most, because a machine that was paused once is not overloaded."""
 
 
+class _Delay(NamedTuple):
+    ended_at: float
+    seconds: float
+    overload_seconds: float
+
+
 class LagMonitor:
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._barrier_sent_at: float | None = None
-        self._delays: deque[tuple[float, float, float]] = deque()
-        """When each remembered delay has ended, its length, and how much of it counts towards an overload."""
-        self._uncounted = 0.0
-        """The seconds of the present wait for an answer that do not count towards an overload."""
-        self._longest = [0.0, 0.0]
-        """The two longest remembered delays."""
-        self._excluded = 0.0
-        """The seconds that `working_time` has left out."""
+        self._delays: deque[_Delay] = deque()
+        self._paused_seconds = 0.0
+        """The part of the present wait for the barrier that does not count towards an overload."""
+        self._two_longest = [0.0, 0.0]
+        self._lost_working_time = 0.0
         self.is_overloaded: bool | None = None
         """None until the first `update`."""
 
@@ -51,7 +55,7 @@ class LagMonitor:
         """Send the barrier, unless one is in flight."""
         if self.awaits_barrier:
             return []
-        self._barrier_sent_at, self._uncounted = now, 0.0
+        self._barrier_sent_at, self._paused_seconds = now, 0.0
         return [m.CatchUp(self._mesh, now)]
 
     def try_finish_barrier(self, answer: m.CaughtUp, now: float) -> bool:
@@ -59,32 +63,31 @@ class LagMonitor:
         if answer.asked_at != self._barrier_sent_at:
             return False
         self._barrier_sent_at = None
-        self._add_delay(now - answer.asked_at, self._uncounted, now)
+        self._add_delay(now - answer.asked_at, self._paused_seconds, now)
         return True
 
     def timer_was_late(self, seconds: float, now: float) -> None:
-        uncounted = max(0.0, seconds - MAX_COUNTED_PAUSE)
+        paused_seconds = max(0.0, seconds - MAX_COUNTED_PAUSE)
         if self.awaits_barrier:
             # The delay of the answer will contain this time.
-            self._uncounted += uncounted
+            self._paused_seconds += paused_seconds
         else:
-            self._add_delay(seconds, uncounted, now)
+            self._add_delay(seconds, paused_seconds, now)
 
-    def _add_delay(self, seconds: float, uncounted: float, now: float) -> None:
+    def _add_delay(self, seconds: float, paused_seconds: float, now: float) -> None:
         if seconds > MIN_DELAY:
-            self._delays.append((now, seconds, seconds - uncounted))
-            self._longest = nlargest(2, [*self._longest, seconds])
-            self._excluded += seconds - MIN_DELAY
+            self._delays.append(_Delay(now, seconds, overload_seconds=seconds - paused_seconds))
+            self._two_longest = nlargest(2, [*self._two_longest, seconds])
+            self._lost_working_time += seconds - MIN_DELAY
 
     def update(self, now: float) -> list[Message]:
         """Forget old delays, and report when an overload begins or ends."""
-        delays = self._delays
-        while delays and delays[0][0] < now - REMEMBERED_SECONDS:
-            if delays.popleft()[1] in self._longest:
-                self._longest = nlargest(2, [0.0, 0.0, *(seconds for _, seconds, _ in delays)])
-        total = sum(counted for at, _, counted in delays if at > now - OVERLOAD_WINDOW)
+        while self._delays and self._delays[0].ended_at < now - REMEMBERED_SECONDS:
+            if self._delays.popleft().seconds >= min(self._two_longest):
+                self._two_longest = nlargest(2, [0.0, 0.0, *(delay.seconds for delay in self._delays)])
+        total = sum(delay.overload_seconds for delay in self._delays if delay.ended_at > now - OVERLOAD_WINDOW)
         if self._barrier_sent_at is not None:
-            total += now - self._barrier_sent_at - self._uncounted
+            total += now - self._barrier_sent_at - self._paused_seconds
         was_overloaded = self.is_overloaded
         self.is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
         return [m.OverloadChanged(self._mesh, self.is_overloaded)] if self.is_overloaded != was_overloaded else []
@@ -93,7 +96,7 @@ class LagMonitor:
         """The lag that this node reports in its heartbeats. Zero unless it was late within the last minute."""
         waiting = now - self.read_until(now)
         waiting = waiting if waiting > MIN_DELAY else 0.0
-        longest, second = nlargest(2, [*self._longest, waiting]) if waiting else self._longest
+        longest, second = nlargest(2, [*self._two_longest, waiting]) if waiting else self._two_longest
         return reported_lag(longest, second, waiting)
 
     def read_until(self, now: float) -> float:
@@ -102,4 +105,4 @@ class LagMonitor:
 
     def working_time(self, now: float) -> float:
         """A clock that stands still during each delay, except for the delay's first `MIN_DELAY` seconds."""
-        return min(now, self.read_until(now) + MIN_DELAY) - self._excluded
+        return min(now, self.read_until(now) + MIN_DELAY) - self._lost_working_time

@@ -4,7 +4,8 @@
 - While the mesh is *idle* (no member changes its state), epochs are further apart, because heartbeats detect failures.
 - If no epoch comes for three intervals (26 while idle), any node starts one as a *challenge*. A leader that does not
   answer the challenge is pruned. This is rarely needed: the failure detector finds a dead leader sooner.
-- An isolated peer starts epochs itself, because the leader may be on the other side of a partition.
+- A node is *isolated* while half of the members that it monitors are silent. An isolated peer starts epochs itself,
+  because the leader may be on the other side of a partition.
 """
 
 from __future__ import annotations
@@ -123,29 +124,30 @@ class Leadership:
         if self._isolation.since is not None:
             # The mesh may have been idle until the isolation began, and the last epoch long ago.
             since = max(self._waiting_since, self._isolation.since - self._interval)
-            return since + (self._isolated_intervals if self._recipients.is_peer else SILENT_EPOCHS) * self._interval
-        idle_extra = IDLE_INTERVALS - 1 if self._is_idle(self._waiting_since + self._interval) else 0
-        return self._waiting_since + (SILENT_EPOCHS + idle_extra) * self._interval
+            intervals = self._isolated_intervals if self._recipients.is_peer else SILENT_EPOCHS
+            return since + intervals * self._interval
+        skipped_while_idle = IDLE_INTERVALS - 1 if self._is_idle(self._waiting_since + self._interval) else 0
+        return self._waiting_since + (SILENT_EPOCHS + skipped_while_idle) * self._interval
 
     @property
     def is_challenged(self) -> bool:
         return self._challenge_epoch is not None
 
-    def is_challenge_open(self) -> bool:
+    def awaits_leader(self) -> bool:
         """Whether the leader has been challenged, and its answer is missing."""
         if self._challenge_epoch is None or self.leader is None:
             return False
         return not self._roll_call.answered_after(self.leader, self._challenge_epoch - 1)
 
     def poll_epoch_due(self, schedule: Schedule) -> bool:
-        """Whether this node has to start an epoch now. Also has a leader pruned that missed its challenge."""
+        """Act on the timeout: end a challenge, pruning a silent leader, or return True if an epoch has to start."""
         if self.leader in (None, self._own) or self.leader in self._states.offline:
             return schedule.is_due(self._next_epoch_at)
         if not schedule.is_due(self._timeout_at()):
             return False
         if self._challenge_epoch is None:
             return True
-        if self.is_challenge_open():
+        if self.awaits_leader():
             self._pruner.add([self.leader], self._challenge_epoch, self._roll_call.epoch, schedule.now)
         self._challenge_epoch = None
         return False

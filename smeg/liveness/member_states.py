@@ -11,6 +11,9 @@ for one of two reasons, and its answer to a later epoch clears both.
   refute both with `ALIVE`. Of two updates about one member, the one with the higher incarnation wins, then the later
   epoch, then the worse state. So the result does not depend on the order in which they arrive.
 - It has missed three epochs. Each node decides that for itself.
+
+A *forgotten* node is one that an admin has removed from the mesh. Older releases still count reports about it in the
+digest that members compare, so this node does the same.
 """
 
 from __future__ import annotations
@@ -103,7 +106,6 @@ class MemberStates:
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
         self._forgotten: Container[NodeKey] = ()
         self.reports_of_forgotten: dict[NodeKey, StateUpdate] = {}
-        """The same for members that an admin has forgotten. Older releases list them, and digests have to agree."""
         self.digest = 0
         """The XOR of the digests of all reports, so equal on two nodes with the same reports."""
         self._pruned_in_epoch: dict[NodeKey, int] = {}
@@ -114,8 +116,6 @@ class MemberStates:
         """A live view of the offline members."""
         self.version = 0
         """Grows whenever a member changes its state."""
-
-    # Queries.
 
     @property
     def down(self) -> frozenset[NodeKey]:
@@ -176,8 +176,6 @@ class MemberStates:
     def would_prune(self, update: StateUpdate) -> bool:
         return update.state is MemberState.DEAD or (update.state is MemberState.DAEMON_DOWN and not self._restart_grace)
 
-    # Changes.
-
     def merge(self, update: StateUpdate, now: float, outdated: bool) -> bool:
         """Apply an update, and return whether to forward it. `outdated`: the member has answered a later epoch."""
         if not self.is_newer(update):
@@ -216,19 +214,18 @@ class MemberStates:
             self.version += 1
 
     def forget(self, key: NodeKey) -> None:
-        """Drop all state about a node that is no longer a member."""
+        """Drop all state about a node that is no longer a member, for whatever reason."""
         self._mark_alive(key)
         self._newest.pop(key, None)
 
     def set_forgotten(self, forgotten: Container[NodeKey]) -> None:
-        """Set the garbage-collected members that older releases still list."""
         if forgotten is not self._forgotten:
             self._forgotten = forgotten
             for key in [key for key in self.reports_of_forgotten if key not in forgotten]:
                 self.digest ^= self.reports_of_forgotten.pop(key).digest()
 
     def merge_if_forgotten(self, update: StateUpdate) -> None:
-        """Count an update about a garbage-collected member in the digest, and nowhere else."""
+        """Count an update about a forgotten node in the digest, and nowhere else."""
         before = self.reports_of_forgotten.get(update.member)
         if update.member not in self._forgotten or (before is not None and update.precedence <= before.precedence):
             return
@@ -241,11 +238,11 @@ class MemberStates:
     def _record_failure(self, update: StateUpdate, now: float) -> None:
         key = update.member
         before = self.failure_reports.get(key)
-        was_offline = key in self.offline
-        was_down = self.is_down(key)
+        was_offline, was_down = key in self.offline, self.is_down(key)
         self.failure_reports[key] = update
         self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
-        host_is_back = before is not None and before.state is MemberState.DEAD and key not in self._pruned_in_epoch
+        was_reported_dead = before is not None and before.state is MemberState.DEAD
+        host_is_back = was_reported_dead and key not in self._pruned_in_epoch
         if self.would_prune(update):
             self._down_until.pop(key, None)
         elif not was_offline or host_is_back:
@@ -263,7 +260,9 @@ class MemberStates:
         """The member stays pruned if the roll call has pruned it."""
         if key in self.failure_reports:
             self.digest ^= self.failure_reports.pop(key).digest()
-        was_down = self._down_until.pop(key, None) is not None
-        is_back = key not in self._pruned_in_epoch and self._offline_since.pop(key, None) is not None
-        if was_down or is_back:
+        is_back = key in self.offline and key not in self._pruned_in_epoch
+        if is_back or self.is_down(key):
             self.version += 1
+        self._down_until.pop(key, None)
+        if is_back:
+            del self._offline_since[key]
