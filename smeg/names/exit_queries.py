@@ -4,7 +4,7 @@
 |---|---|
 | for `localhost` | Local (RFC 6761, 6.3). `smeg-cli exit use` sends this query as a probe. |
 | for a name in another mesh of the exit node | NXDOMAIN, even if the host's resolver knows the name |
-| for an external name that another mesh defines on this host | NXDOMAIN |
+| for an *external* name (outside the meshes' zones) that another mesh defines on this host | NXDOMAIN |
 | an update, a signed or a non-recursive query, to a public server | That server's answer |
 | a zone transfer, any other update, a class other than IN | An error |
 | any other | The answer of the host's resolvers. SERVFAIL with `NO_RESOLVER` if none of them responds. |
@@ -49,30 +49,30 @@ class HiddenMeshes(Struct, frozen=True):
     zones: tuple[dns.name.Name, ...] = ()
     networks: tuple[IPv4Network | IPv6Network, ...] = ()
     has_external_name: Callable[[dns.name.Name], bool] | None = None
-    """None if the host accepts no external domains from these meshes."""
+    """None if this host lets none of these meshes define external names."""
 
     def has_name(self, name: dns.name.Name) -> bool:
-        if self.has_external_name is not None and self.has_external_name(name):
-            return True
-        return any(name.is_subdomain(zone) for zone in self.zones)
+        is_external = self.has_external_name is not None and self.has_external_name(name)
+        return is_external or any(name.is_subdomain(zone) for zone in self.zones)
 
 
-def hidden_meshes(zone: Zone, *visible: str) -> HiddenMeshes:
-    """The meshes in `zone` that are not `visible`. Single-label names are hidden, because they may belong to any mesh.
-    Names in external domains are visible only for the first mesh, which is the user's."""
-    others = [each for each in zone.started if each not in visible]
-    names = {name for other in others for name in zone.mesh_zones(other)}
-    networks = tuple(network for network, zones in zone.zones_by_network().items() if names.issuperset(zones))
-    names |= {".".join(reverse_zone(overlay_prefix(other))) for other in others}
-    names.add(".".join((SHORT_LABEL, *zone.apex)))
+def hidden_meshes(zone: Zone, users_mesh: str | None = None, *also_visible: str) -> HiddenMeshes:
+    """Hide all running meshes except these. External names are visible only if `users_mesh` defines them. The search
+    domain of single-label names (`SHORT_LABEL`) is always hidden, because they may belong to any mesh."""
+    hidden_ids = [mesh_id for mesh_id in zone.started if mesh_id not in (users_mesh, *also_visible)]
+    mesh_zones = {name for mesh_id in hidden_ids for name in zone.mesh_zones(mesh_id)}
+    networks = tuple(network for network, names in zone.zones_by_network().items() if mesh_zones.issuperset(names))
+    reverse_zones = {".".join(reverse_zone(overlay_prefix(mesh_id))) for mesh_id in hidden_ids}
+    search_domain = ".".join((SHORT_LABEL, *zone.apex))
+    zones = tuple(map(dns.name.from_text, sorted({*mesh_zones, *reverse_zones, search_domain})))
+    if all(mesh_id == users_mesh for mesh_id in zone.external.accepted.values()):
+        return HiddenMeshes(zones, networks)
 
     def has_external_name(name: dns.name.Name) -> bool:
         text = dotted(labels_of(name))
-        return zone.external.mesh_of(text) not in visible[:1] and zone.external.find(text) is not None
+        return zone.external.mesh_of(text) != users_mesh and zone.external.find(text) is not None
 
-    accepts_any = any(mesh not in visible[:1] for mesh in zone.external.accepted.values())
-    zones = tuple(map(dns.name.from_text, sorted(names)))
-    return HiddenMeshes(zones, networks, has_external_name if accepts_any else None)
+    return HiddenMeshes(zones, networks, has_external_name)
 
 
 def query_for_exit() -> dns.message.Message:
@@ -113,9 +113,8 @@ def read_query(
     raw: bytes, hidden: HiddenMeshes, node: str | None, is_own: Callable[[dns.message.Message], bool] = lambda _: False
 ) -> dns.message.Message | bytes | None:
     """Return the parsed query if it has to be resolved, the response bytes if it is answered here, or None to drop it.
-    `is_own` exempts queries from `hidden`. `node` is this node's id, if the requester may learn it."""
-    flags = query_flags(raw)
-    if flags is None:
+    `is_own` finds the requester's own names, which are never hidden. `node` is this node's id, if it may be told."""
+    if (flags := query_flags(raw)) is None:
         return None
     if dns.opcode.from_flags(flags) != dns.opcode.QUERY:
         return raw[:2] + error_header(flags, dns.rcode.NOTIMP)[2:]
@@ -156,7 +155,7 @@ def final_answer(query: dns.message.Message, answer: bytes | None, hidden: Hidde
 
 def _leaks_hidden_mesh(query: dns.message.Message, answer: bytes, hidden: HiddenMeshes) -> bool:
     """Whether an answer leaks a hidden mesh. Resolvers also answer from /etc/hosts, which has the single-label names
-    and the addresses of members, and they follow CNAMEs into the external domains of meshes."""
+    and the addresses of members, and they follow CNAMEs to the external names of meshes."""
     question = query.question[0]
     is_single_label = len(question.name.labels) == 2
     networks = hidden.networks if is_single_label or question.rdtype == RdataType.PTR else ()

@@ -61,26 +61,28 @@ def with_names(
     taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_host_names(foreign_parts)}
     wanted = list(_new_lines(names, taken, resolvable, zone))
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
-    return _merge(lines, foreign_parts, wanted)
+    return _merge(list(zip(lines, foreign_parts, strict=True)), wanted)
 
 
-def _merge(lines: list[bytes], foreign_parts: list[bytes], wanted: list[bytes]) -> bytes:
-    """Keep the foreign part of each line, leave `wanted` lines in place if they exist, and append the others."""
-    missing = {tuple(line.split()): line for line in wanted}
-    existing = {tuple(line.split()) for line, foreign in zip(lines, foreign_parts, strict=True) if foreign != line}
+def _merge(parts: list[tuple[bytes, bytes]], wanted: list[bytes]) -> bytes:
+    """`parts` has each line with its foreign part, which is kept. `wanted` lines stay in place, or are appended."""
+    unplaced = {tuple(line.split()): line for line in wanted}
+    # An entirely foreign line has no words here, so that it matches no wanted line.
+    own_words = [() if foreign == line else tuple(line.split()) for line, foreign in parts]
+    existing = set(own_words)
     # A reverse lookup finds the first line with an address. If that line is new, the other lines have to follow it.
-    first_by_address = {words[0]: words for words in reversed(missing)}
-    may_stay = {words for words in missing if first_by_address[words[0]] in existing}
+    first_by_address = {words[0]: words for words in reversed(unplaced)}
+    may_stay = {words for words in unplaced if first_by_address[words[0]] in existing}
     kept = bytearray()
-    for line, foreign in zip(lines, foreign_parts, strict=True):
-        words, is_own = tuple(line.split()), foreign != line
-        stays = is_own and words in missing and words in may_stay
-        kept += line if stays else foreign
-        if stays:
-            del missing[words]
-    if missing and kept and not kept.endswith(b"\n"):
+    for (line, foreign), words in zip(parts, own_words, strict=True):
+        if words in may_stay and words in unplaced:
+            kept += line
+            del unplaced[words]
+        else:
+            kept += foreign
+    if unplaced and kept and not kept.endswith(b"\n"):
         kept += b"\n"
-    return bytes(kept) + b"".join(missing.values())
+    return bytes(kept) + b"".join(unplaced.values())
 
 
 def short_names_in(file: bytes) -> frozenset[str]:
@@ -160,17 +162,17 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
         return b""
     text, hash_sign, comment = line.partition(b"#")
     words = text.split()
-    marked = in_block or comment.strip().lower() == OWN_COMMENT
-    if marked and _is_own_format(words, min_dots=1):
+    is_marked_as_own = in_block or comment.strip().lower() == OWN_COMMENT
+    if is_marked_as_own and _is_own_format(words, min_dots=1):
         return b""
     address, fqdns = _address_and_fqdns(text, meshes)
     # Another tool may have joined lines with the same address, or given each name a line of its own.
-    own = fqdns | set(map(_first_label, fqdns)) | short.get((address, comment.strip()), set())
-    foreign = [name for name in words[1:] if name.lower() not in own and (words[0], name) not in rewritten]
+    own_names = fqdns | set(map(_first_label, fqdns)) | short.get((address, comment.strip()), set())
+    foreign = [name for name in words[1:] if name.lower() not in own_names and (words[0], name) not in rewritten]
     if foreign == words[1:]:
         return line
     kept = [words[0], *foreign] if foreign else []
-    if hash_sign and not marked:
+    if hash_sign and not is_marked_as_own:
         kept.append(hash_sign + comment.rstrip())
     return b" ".join(kept) + b"\n" if kept else b""
 

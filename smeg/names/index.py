@@ -65,14 +65,12 @@ class MeshNames:
 
     def members_named(self, label: str) -> tuple[NodeKey, ...]:
         """The members to which a label resolves, lowest key first."""
-        key = self._ids.get(label)
-        if key is not None:
+        if (key := self._ids.get(label)) is not None:
             return (key,)
         if label in self.dns_records:
             target = self.dns_records[label].target
             return (target,) if not isinstance(target, SubnetHost) and target in self.members else ()
-        claimants = self._aliases.get(label)
-        if claimants:
+        if claimants := self._aliases.get(label):
             return (alias_holder(self.members, claimants, self._pruned),)
         # `name_keepers` resolves a name conflict: it selects the members that had the name first.
         holders = self._names.get(label, set())
@@ -123,8 +121,7 @@ class MeshNames:
     def device_labels(self, address: IPv6Address) -> tuple[str, ...]:
         """The labels that identify the device at this address: its name and, if that is ambiguous, a label of its peer.
         Empty if there is no such device."""
-        found = self.devices.at(address)
-        if found is None:
+        if (found := self.devices.at(address)) is None:
             return ()
         peer, name = found
         is_unique = len(self.devices.addresses_named(name)) == 1 and self.devices_named(name)

@@ -2,6 +2,7 @@
 
 A DNS record targets a member or a `SubnetHost`: a host in a subnet that a member shares. A *site* labels that subnet,
 and has a mapped subnet (1:1 NAT), through which the host is reachable even if its real address is ambiguous.
+Every tuple of addresses has the IPv6 addresses first.
 """
 
 from __future__ import annotations
@@ -55,15 +56,13 @@ class NamedMesh:
         ipv6, ipv4 = IPv6Address(self.own_address), self.routes.address
         return (ipv6,) if ipv4 is None else (ipv6, ipv4.ip)
 
-    def addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses of these members, IPv6 first."""
+    def member_addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
         return (*(self.index.members[key].address for key in keys), *filter(None, map(self.facts.shown_ipv4, keys)))
 
-    def with_ipv4(self, devices: tuple[IPv6Address, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses of these devices, IPv6 first."""
+    def device_addresses(self, devices: tuple[IPv6Address, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
         return (*devices, *filter(None, map(self.facts.device_ipv4.get, devices)))
 
-    def machine_address(self, label: str, site: str) -> IPv4Address | None:
+    def subnet_host_address(self, label: str, site: str) -> IPv4Address | None:
         """The mapped address for a label such as `192-168-1-20`, which is the host 192.168.1.20 at `site`."""
         try:
             address = IPv4Address(label.replace("-", "."))
@@ -71,13 +70,13 @@ class NamedMesh:
             return None
         return self.facts.sites.mapped_address(SubnetHost(site, address))
 
-    def addresses_named(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses of the members, the machine or the devices to which a label resolves."""
+    def label_addresses(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
+        """The addresses of the members, the subnet host or the devices to which a label resolves."""
         if keys := self.index.members_named(label):
-            return self.addresses(keys)
-        if label in self.dns_records.labels:
-            return self.addresses_of(self.dns_records.labels[label].target)
-        return self.with_ipv4(self.index.devices_named(label))
+            return self.member_addresses(keys)
+        if (record := self.dns_records.labels.get(label)) is not None:
+            return self.addresses_of(record.target)
+        return self.device_addresses(self.index.devices_named(label))
 
     def labels_at(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
         """The labels that identify the member or device with this address. Empty if there is none."""
@@ -89,13 +88,14 @@ class NamedMesh:
         return next((self.labels_at(device) for device, ipv4 in self.facts.device_ipv4.items() if ipv4 == address), ())
 
     def _member_at(self, address: IPv4Address) -> NodeKey | None:
-        publishers = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
-        return next((key for key in publishers if key in self.facts.visible_host_numbers), None)
+        """Several members may claim a host number, the offset in the mesh's IPv4 network. DNS shows one at most."""
+        claimants = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
+        return next((key for key in claimants if key in self.facts.visible_host_numbers), None)
 
     def addresses_of(self, target: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses for an answer. Empty if the member is gone, or the subnet is not shared."""
         if not isinstance(target, SubnetHost):
-            return self.addresses((target,)) if target in self.index.members else ()
+            return self.member_addresses((target,)) if target in self.index.members else ()
         address = target.address if self.is_reached_directly(target) else self.facts.sites.address_of(target)
         return () if address is None else (address,)
 
@@ -126,7 +126,8 @@ class NamedMesh:
         """Whether the mesh has a route to an address, other than the default route of an exit node."""
         if isinstance(address, IPv4Address):
             shared = (each.prefix for each in self.routes.ipv4 if each.prefix != ALL_IPV4)
-            return any(map(mapped(IPv4Network(address)).subnet_of, shared))
+            ipv4_mapped_ipv6 = mapped(IPv4Network(address))
+            return any(map(ipv4_mapped_ipv6.subnet_of, shared))
         prefixes = (each.prefix for each in self.routes.routes if each.prefix.prefixlen > _SHARD_BITS)
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))
 
@@ -135,9 +136,9 @@ class NamedMesh:
         not matter which of the domain's servers has answered."""
         server_sites = (site for each in domain.servers for site in self.facts.sites_of(each.host))
         sites = [domain.forwarding.site] if domain.forwarding.site else server_sites
-        for machine in (SubnetHost(site, address) for site in sites):
-            if self.is_reached_directly(machine):
+        for host in (SubnetHost(site, address) for site in sites):
+            if self.is_reached_directly(host):
                 return address
-            if (translated := self.facts.sites.mapped_address(machine)) is not None:
+            if (translated := self.facts.sites.mapped_address(host)) is not None:
                 return translated
         return address

@@ -118,9 +118,8 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
         return FromZone()
     if isinstance(requester, OtherMember):
         return _error(query, dns.rcode.REFUSED)
-    if is_test_name(query_name(raw)):
-        return FromZone()
-    return _in_accepted_domain(query, zone) or FromZone()
+    choice = None if is_test_name(query_name(raw)) else _in_accepted_domain(query, zone)
+    return choice or FromZone()
 
 
 def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
@@ -159,17 +158,17 @@ def _for_device(raw: bytes, device: Device) -> Choice:
     if _is_mdns_name(query):
         return _error(query, dns.rcode.NXDOMAIN)
     has_record = choice is not None and choice.has_record
-    if device.has_exit and not host.is_direct:
-        if not host.exit_interface:
-            return Reply(final_answer(query, None, hidden))
+    must_use_exit_node = device.has_exit and not host.is_direct
+    if must_use_exit_node and host.exit_interface:
         return ToExit(query, hidden, has_record, interface=host.exit_interface)
-    if device.has_device_dns:
-        return ToDeviceDns(query, hidden, has_record)
-    return ToResolvers(query, hidden, has_record)
+    if must_use_exit_node:
+        # The kill switch blocks the query. That gives the same SERVFAIL as a resolver that does not answer.
+        return Reply(final_answer(query, answer=None, hidden=hidden))
+    return ToDeviceDns(query, hidden, has_record) if device.has_device_dns else ToResolvers(query, hidden, has_record)
 
 
 def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSplitDns | ToUpstream | None:
-    """Route a query in an accepted domain. None if the zone has the answer, and for names outside these domains."""
+    """Fail or forward a query in an accepted domain. None if the requester's usual lookup in its zone applies."""
     question = query.question[0]
     labels = labels_of(question.name)
     name, mesh_id = dotted(labels), zone.accepting_mesh(labels)
@@ -178,16 +177,18 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _error(query, dns.rcode.REFUSED)
     mesh, record = zone.started.get(mesh_id), zone.external.find(name)
-    if mesh_id not in zone.external.dns_records or (record is not None and mesh is None):
+    if record is None and mesh_id in zone.external.dns_records:
+        if _is_mdns_name(query):
+            return _error(query, dns.rcode.NXDOMAIN)
+        return ToUpstream(query, is_endpoint=zone.external.is_endpoint(name))
+    if record is None or mesh is None:
         # The mesh is still starting, and the name may be private.
         return _error(query, dns.rcode.SERVFAIL)
-    if record is not None and not record.is_forwarded and question.rdtype in _ADDRESS_TYPES:
+    if not record.is_forwarded and question.rdtype in _ADDRESS_TYPES:
         return None
-    if mesh is not None and record is not None and (forwarded := mesh.dns_records.forwarded(f"{name}.")) is not None:
-        return ToSplitDns(query, mesh, forwarded) if record is forwarded else None
-    if _is_mdns_name(query):
-        return None if record is not None else _error(query, dns.rcode.NXDOMAIN)
-    return ToUpstream(query, record is not None, zone.external.is_endpoint(name))
+    if (split_domain := mesh.dns_records.forwarded(f"{name}.")) is not None:
+        return ToSplitDns(query, mesh, split_domain) if record is split_domain else None
+    return None if _is_mdns_name(query) else ToUpstream(query, has_record=True)
 
 
 def _is_mdns_name(query: dns.message.Message) -> bool:

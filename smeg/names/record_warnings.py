@@ -7,18 +7,19 @@ from collections.abc import Iterable, Iterator
 from smeg.gossip_versions import Since
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.dns_records import DNS_PORT, DnsRecord, SplitDnsOptions
+from smeg.model.settings.dns_records import DNS_PORT, DnsRecord
 from smeg.model.settings.setting_kinds import abridged_list
 
 
 def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
-    """Warn about names like `git.web` and `wiki.home`: external, but probably meant to be in the mesh's zone."""
+    """Warn about names like `git.web` and `wiki.home`: external, but probably meant to be in the mesh's zone.
+    `facts` are the mesh's current members and settings."""
     if not record.is_external:
         return
     typed, tld = record.key.removesuffix("."), record.base.rpartition(".")[2]
     if tld in facts.settings.dns_records.labels or any(tld in names_of(each) for each in facts.members.values()):
         fqdn = f"{typed}.{mesh_name}.{zone}"
-    elif tld == mesh_name != record.base:
+    elif tld == mesh_name and "." in record.base:
         fqdn = f"{typed}.{zone}"
     else:
         return
@@ -32,16 +33,17 @@ def access_denied_warning(members: list[str], server: str, port: int) -> str:
 
 def old_version_warnings(facts: MeshFacts, records: Iterable[DnsRecord]) -> Iterator[str]:
     """A warning for each split DNS domain with options that members of release 1.4 ignore."""
-    if not (with_options := [record for record in records if record.forwarding != SplitDnsOptions()]):
-        return
     members = (member.record for member in facts.members.values())
     older = [each.name for each in members if Since.DNS_RECORDS <= each.protocol < Since.SPLIT_DNS_SERVERS]
-    for record in with_options if older else ():
+    if not older:
+        return
+    for record in records:
         if differences := " and ".join(_ignored_options(facts, record)):
             yield f"for {record.base}, the older version of smegmesh on {abridged_list(older)} {differences}"
 
 
 def _ignored_options(facts: MeshFacts, record: DnsRecord) -> Iterator[str]:
+    """What release 1.4 does instead. A *site* is the named location of a shared subnet."""
     options = record.forwarding
     if options.port != DNS_PORT:
         yield f"asks port {DNS_PORT} instead of {options.port}"

@@ -59,7 +59,7 @@ class ShortNameOwners:
         """`overrules_resolver`: whether a member's short name takes precedence over the resolver, as in the hosts file.
         If not, a name with two owners would resolve to either by chance, so the member gives it up."""
         self.remembered = dict(remembered)
-        """The owner of each short name: the id of a mesh, `RESOLVER`, or `LOCAL_NETWORK`."""
+        """The owner of each short name, as it is saved: the id of a mesh, `RESOLVER`, or `LOCAL_NETWORK`."""
         self._overrules_resolver = overrules_resolver
         self._unused_since: dict[str, float] = {}
 
@@ -82,8 +82,8 @@ class ShortNameOwners:
             owner = self._assign_owner(name, lookup, serves_dns)
             if owner == name.mesh:
                 assigned[name.label] = name
-            if (competitor := _competitor(name, owner, lookup)) is not None:
-                clashes.append(ShortNameClash(name.label, name.long, competitor))
+            if (winner := _clash_winner(name, owner, lookup)) is not None:
+                clashes.append(ShortNameClash(name.label, name.long, owner=winner))
         return Assignment(assigned, tuple(clashes))
 
     def _assign_owner(self, name: MemberName, lookup: Lookup | None, serves_dns: bool) -> str | None:
@@ -98,14 +98,16 @@ class ShortNameOwners:
         return self.remembered.get(name.label)
 
     def _forget_unused(self, names: list[MemberName], now: float) -> None:
-        used = {name.label for name in names if self.remembered.get(name.label) in (name.mesh, *_NON_MESH_OWNERS)}
+        """An owner is in use while its mesh has a member of that name, or, if it is no mesh, while any mesh has."""
+        used = {name.label for name in names if self.remembered.get(name.label) in (name.mesh, RESOLVER, LOCAL_NETWORK)}
         self._unused_since = {label: self._unused_since.get(label, now) for label in self.remembered.keys() - used}
         for label, since in list(self._unused_since.items()):
             if now - since >= FORGET_AFTER:
                 del self.remembered[label], self._unused_since[label]
 
 
-def _competitor(name: MemberName, owner: str | None, lookup: Lookup | None) -> ShortNameOwner | None:
+def _clash_winner(name: MemberName, owner: str | None, lookup: Lookup | None) -> ShortNameOwner | None:
+    """Who gets a contested name. `UNDECIDED` while the resolver's answer is unclear, and None without a clash."""
     if owner is None:
         return ShortNameOwner.UNDECIDED if lookup is Lookup.UNCLEAR else None
     if owner == name.mesh:

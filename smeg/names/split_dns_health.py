@@ -81,9 +81,7 @@ class SplitDnsHealth:
             self._drop(suspect)
 
     def problems(self) -> Iterator[Problem]:
-        for each in self._suspects.values():
-            if each.failures >= FAILED_PROBES and each.is_in_use:
-                yield each.problem()
+        return (each.problem() for each in self._suspects.values() if each.failures >= FAILED_PROBES and each.is_in_use)
 
     def _drop(self, suspect: Suspect) -> None:
         self._suspects = {key: each for key, each in self._suspects.items() if each is not suspect}

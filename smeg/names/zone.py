@@ -33,7 +33,6 @@ from msgspec import Struct, field
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.documents.profile import Service
 from smeg.names.named_mesh import NamedMesh
 from smeg.names.zone_meshes import APEX, SHORT_LABEL, Name, ZoneMeshes, dotted, is_test_name, reverse_name
 from smeg.replacing import replace
@@ -126,20 +125,20 @@ class Zone(ZoneMeshes):
             case (label, last) if last == SHORT_LABEL:
                 return self._short_name(label)
         in_mesh, mesh_label = name[:-1], name[-1]
-        mesh = self._mesh_named(mesh_label)
-        if mesh is None:
+        if (mesh := self._mesh_named(mesh_label)) is None:
             return LookupResult(self.apex, exists=False)
         return replace(self._find_in_mesh(mesh, in_mesh), apex=(mesh_label, *self.apex))
 
     def _short_name(self, label: str) -> LookupResult:
         mesh = self.started.get(self._short_names.get(label, ""))
-        if mesh is not None and mesh.addresses_named(label):
+        if mesh is not None and mesh.label_addresses(label):
             return LookupResult(self.apex, cname=(label, self._mesh_label(mesh), *self.apex))
         return LookupResult(self.apex, exists=False)
 
     def _find_in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
         """An admin's exact record takes precedence over the names of members, and those over a wildcard record."""
         key, found = dotted(name), self._automatic_records(mesh, name)
+        # `_automatic_records` has already resolved the admin's single-label records, through `label_addresses`.
         record = mesh.dns_records.covering(key) if len(name) > 1 else None
         if record is not None and (record.is_exact or not found.exists):
             found = self._with_addresses(mesh.addresses_of(record.target))
@@ -163,41 +162,37 @@ class Zone(ZoneMeshes):
             case (label,):
                 if keys := index.members_named(label):
                     return self._member_records(mesh, keys)
-                return self._with_addresses(mesh.addresses_named(label))
+                return self._with_addresses(mesh.label_addresses(label))
             case (service, protocol) if protocol in ("_tcp", "_udp"):
                 keys = index.providers_of((service[1:], protocol[1:]))
-                return self._service_records(mesh, keys, service, protocol, ("SRV",))
+                return self._service_records(mesh, keys, (service, protocol), ("SRV",))
             case (protocol, label) if protocol in ("_tcp", "_udp"):
                 services = (service for key in index.members_named(label) for service in index.services(key))
                 return LookupResult(self.apex, exists=any(service.protocol == protocol[1:] for service in services))
-            case (machine, label):
-                if address := mesh.machine_address(machine, site=label):
+            case (host, label):
+                if address := mesh.subnet_host_address(host, site=label):
                     return LookupResult(self.apex, records={"A": (address,)})
-                return self._with_addresses(mesh.with_ipv4(index.devices_of(machine, index.members_named(label))))
+                return self._with_addresses(mesh.device_addresses(index.devices_of(host, index.members_named(label))))
             case (service, protocol, label):
-                return self._service_records(mesh, index.members_named(label), service, protocol, ("SRV", "TXT"))
+                return self._service_records(mesh, index.members_named(label), (service, protocol), ("SRV", "TXT"))
         return LookupResult(self.apex, exists=False)
 
     def _with_addresses(self, addresses: tuple[IPv4Address | IPv6Address, ...]) -> LookupResult:
         return LookupResult(self.apex, exists=bool(addresses), records=_address_records(addresses))
 
     def _member_records(self, mesh: NamedMesh, keys: tuple[NodeKey, ...]) -> LookupResult:
-        records = _address_records(mesh.addresses(keys))
+        records = _address_records(mesh.member_addresses(keys))
         descriptions = [text.encode() for key in keys if (text := mesh.index.members[key].record.profile.description)]
         if descriptions:
             records["TXT"] = tuple(Texts(_txt_strings(text)) for text in dict.fromkeys(descriptions))
         return LookupResult(self.apex, records=records)
 
     def _service_records(
-        self, mesh: NamedMesh, keys: tuple[NodeKey, ...], service: str, protocol: str, kinds: tuple[str, ...]
+        self, mesh: NamedMesh, keys: tuple[NodeKey, ...], labels: tuple[str, str], kinds: tuple[str, ...]
     ) -> LookupResult:
         index = mesh.index
-        services: list[tuple[NodeKey, Service]] = [
-            (key, each)
-            for key in keys
-            for each in index.services(key)
-            if (service, protocol) == (f"_{each.name}", f"_{each.protocol}")
-        ]
+        offered = ((key, each) for key in keys for each in index.services(key))
+        services = [(key, each) for key, each in offered if (f"_{each.name}", f"_{each.protocol}") == labels]
         if not services:
             return LookupResult(self.apex, exists=False)
         zone = (self._mesh_label(mesh), *self.apex)
@@ -211,23 +206,20 @@ class Zone(ZoneMeshes):
         return LookupResult(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
 
     def _reverse_ipv6(self, name: Name) -> LookupResult | None:
-        digits = "".join(reversed(name))
         apex = (*name[-_PREFIX_LABELS:], *_REVERSE_IPV6)
         mesh = next((mesh for mesh in self.started.values() if reverse_zone(overlay_prefix(mesh.id)) == apex), None)
         if mesh is None:
             return None
         if len(name) == _PREFIX_LABELS:
             return LookupResult(apex, records={"NS": (Target(self.server),)})
-        index = mesh.index
         if len(name) > _ADDRESS_LABELS or not all(len(label) == 1 and label in "0123456789abcdef" for label in name):
             return LookupResult(apex, exists=False)
-        missing_bits = 4 * (_ADDRESS_LABELS - len(name))
-        if missing_bits:
+        number = int("".join(reversed(name)), 16)
+        if missing_bits := 4 * (_ADDRESS_LABELS - len(name)):
             # A part of an address has no records, but exists if any address begins with it.
-            prefix = int(digits, 16)
-            addresses = (*(member.address for member in index.members.table.values()), *index.devices)
-            return LookupResult(apex, exists=any(int(each) >> missing_bits == prefix for each in addresses))
-        return self._ptr_record(mesh, IPv6Address(int(digits, 16)), apex) or LookupResult(apex, exists=False)
+            addresses = (*(member.address for member in mesh.index.members.table.values()), *mesh.index.devices)
+            return LookupResult(apex, exists=any(int(each) >> missing_bits == number for each in addresses))
+        return self._ptr_record(mesh, IPv6Address(number), apex) or LookupResult(apex, exists=False)
 
     def _reverse_ipv4(self, name: Name) -> LookupResult | None:
         """Outside the `reverse_zones`, each address in use is a zone of its own."""
@@ -237,8 +229,8 @@ class Zone(ZoneMeshes):
                 if name == apex:
                     return LookupResult(apex, records={"NS": (Target(self.server),)})
                 # A part of an address must not get NXDOMAIN, because there may be names below it (RFC 8020).
-                missing = LookupResult(apex, exists=len(name) == len(apex) + 1)
-                return self._ipv4_ptr_record([self.started[mesh_id]], name, apex) or missing
+                without_records = LookupResult(apex, exists=len(name) == len(apex) + 1)
+                return self._ipv4_ptr_record([self.started[mesh_id]], name, apex) or without_records
         return self._ipv4_ptr_record(self.started.values(), name, name)
 
     def _ipv4_ptr_record(self, meshes: Iterable[NamedMesh], name: Name, apex: Name) -> LookupResult | None:

@@ -46,15 +46,17 @@ class ZoneMeshes:
         if self.external.update(message):
             self.version += 1
         match message:
-            case m.FactsChanged(mesh_id, facts):
-                changed = self._mesh(mesh_id).set_facts(facts)
+            case m.FactsChanged(mesh_id, members_and_settings):
+                changed = self._mesh(mesh_id).set_facts(members_and_settings)
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
-                changed, mesh.routes = mesh.routes.shares != message.shares, message
+                changed = mesh.routes.shares != message.shares
+                mesh.routes = message
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)
             case m.Ipv4Routed(networks):
-                changed, self._routed_ipv4 = networks != self._routed_ipv4, networks
+                changed = networks != self._routed_ipv4
+                self._routed_ipv4 = networks
             case m.MeshStarted(mesh_id, name):
                 mesh = self._mesh(mesh_id)
                 changed = mesh_id not in self.started or mesh.name != name
@@ -85,7 +87,8 @@ class ZoneMeshes:
         return address.is_loopback or any(address in network for network in networks)
 
     def accepting_mesh(self, name: Name) -> str | None:
-        """The id of the mesh that this host lets define names in this external domain. None in a mesh's own zone."""
+        """The id of the mesh that may define this *external* name, which is outside the meshes' own zones. None unless
+        the owner of this host has *accepted* the name's domain for a mesh."""
         mesh_id = self.external.mesh_of(dotted(name)) if self.external.accepted else None
         if mesh_id is None:
             return None
@@ -94,7 +97,7 @@ class ZoneMeshes:
         return None if any(name[-len(zone) :] == zone for zone in own_zones) else mesh_id
 
     def names(self) -> list[Name]:
-        """All names with records, except those of the server itself."""
+        """The names of the members, their services and the devices, and the reverse names of their IPv6 addresses."""
         found: list[Name] = []
         for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
@@ -135,22 +138,25 @@ class ZoneMeshes:
         for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.chosen_labels():
-                if addresses := mesh.addresses_named(label):
+                if addresses := mesh.label_addresses(label):
                     yield label, mesh_label, addresses
             for label in sorted(index.devices.labels()):
                 if found := index.devices_named(label):
-                    yield label, mesh_label, mesh.with_ipv4(found)
+                    yield label, mesh_label, mesh.device_addresses(found)
 
     def fqdn_entries(self) -> Iterator[tuple[str, tuple[IPv4Address | IPv6Address, ...]]]:
         """For the hosts file, the non-wildcard DNS records that have no single-label form: FQDN and addresses."""
         for mesh in self.started.values():
             mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
             for key, record in mesh.dns_records.by_key.items():
-                is_in_force = not record.is_external or (
-                    self.accepting_mesh(tuple(record.base.split("."))) == mesh.id and self.external.find(record.base)
-                )
-                if record.is_exact and "." in key and is_in_force:
+                if record.is_exact and "." in key and self._is_in_force(mesh, record):
                     yield full_name(key, mesh_zone), mesh.addresses_of(record.target)
+
+    def _is_in_force(self, mesh: NamedMesh, record: DnsRecord) -> bool:
+        if not record.is_external:
+            return True
+        is_accepted = self.accepting_mesh(tuple(record.base.split("."))) == mesh.id
+        return is_accepted and self.external.find(record.base) is not None
 
     def all_dns_records(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
         return ((mesh, record) for mesh in self.started.values() for record in mesh.dns_records.by_key.values())

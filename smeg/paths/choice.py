@@ -13,7 +13,7 @@ The interface's planner and the commands `why` and `status` all call `choose_pat
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
 
 WireGuard roams: it replies to where the last packet came from. If it was observed at another endpoint than it was
-given, the observed endpoint decides the type of path.
+given, the observed endpoint decides the type of path. `PathState.tcp` is the local port of either end's TCP tunnel.
 """
 
 from __future__ import annotations
@@ -78,35 +78,41 @@ def choose_path(
 ) -> ChosenPath:
     """`candidate` is the UDP endpoint that `member_endpoints.py` has picked for the member, or for its relay."""
     hop_state = view.state_of(hops.relayed.get(member, member))
-    endpoint = hop_state.chosen_tcp or (hop_state.roamed_to if member in hops.relayed else None) or candidate
-    next_hop, used = _next_hop(member, view, hops, observed), observed(member)
+    tcp_initiated_here = hop_state.chosen_tcp
+    relay_roamed_to = hop_state.roamed_to if member in hops.relayed else None
+    endpoint = tcp_initiated_here or relay_roamed_to or candidate
+    next_hop, observed_at = _next_hop(member, view, hops, observed), observed(member)
     if next_hop is None or member in view.pruned:
         why_none = Reason.DEAD if member in view.pruned else Reason.NO_RELAY
-        return ChosenPath(PathType.NONE, why_none, None, endpoint, used)
-    kind, reason = _unrelayed_kind(member, view, used) if next_hop == member else _relayed_kind(member, view)
+        return ChosenPath(PathType.NONE, why_none, endpoint=endpoint, observed=observed_at)
+    kind, reason = _unrelayed_kind(member, view, observed_at) if next_hop == member else _relayed_kind(member, view)
     if view.state_of(next_hop).silence is not None:
         reason = Reason.NEXT_HOP_SILENT
     elif next_hop != member and view.state_of(member).is_silent_through_relay:
         reason = Reason.SILENT_THROUGH_RELAY
-    return ChosenPath(kind, reason, next_hop, endpoint, used)
+    return ChosenPath(kind, reason, next_hop, endpoint, observed_at)
 
 
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoint) -> NodeKey | None:
-    """The planned next hop, unless WireGuard has roamed to another one."""
-    planned, used = hops.first(member), observed(member)
-    if used is None or planned is None or hops.via(member) != member:
+    """The planned next hop (the member or its relay), unless WireGuard has roamed to another one."""
+    planned, observed_at = hops.first(member), observed(member)
+    has_own_tunnel = hops.via(member) == member
+    if observed_at is None or planned is None or not has_own_tunnel:
         return planned
-    if planned != member and used == observed(planned):
+    is_at_planned_relay = planned != member and observed_at == observed(planned)
+    if is_at_planned_relay:
         return planned
-    if used in view.members[member].direct_endpoints or used == view.state_of(member).tcp:
-        return member
-    # A relayed member's `silence` refers to its published endpoints, not to this one.
-    return view.neighbours_by_endpoint.get(used, member if view.state_of(member).silence is None else planned)
-
-
-def _unrelayed_kind(member: NodeKey, view: View, used: Endpoint | None) -> tuple[PathType, Reason | None]:
     state = view.state_of(member)
-    if state.tcp is not None and (used or state.chosen_tcp) == state.tcp:
+    if observed_at in view.members[member].direct_endpoints or observed_at == state.tcp:
+        return member
+    # An unknown endpoint counts as the member's own, unless its direct tunnel is known not to answer.
+    hop_if_unknown = member if state.silence is None else planned
+    return view.relays_by_endpoint.get(observed_at, hop_if_unknown)
+
+
+def _unrelayed_kind(member: NodeKey, view: View, observed_at: Endpoint | None) -> tuple[PathType, Reason | None]:
+    state = view.state_of(member)
+    if state.tcp is not None and (observed_at or state.chosen_tcp) == state.tcp:
         answers_small_packets = state.agreement.is_udp_mtu_low or state.diagnosis == Diagnosis(Cause.ANSWERED)
         return PathType.TCP, Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
     return PathType.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else PathType.PUBLISHED, None

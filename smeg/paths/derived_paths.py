@@ -45,25 +45,21 @@ class DerivedPaths:
         self.relays = Relays(members, pruned, down)
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
-        self._detours: dict[NodeKey, NodeKey] = {}
+        hops = agreed if own.role is not Role.CLIENT else {}
+        detours = {key: hop for key, hop in hops.items() if key != hop and all(map(self._gets_packets, (key, hop)))}
+        self._decrypting_detours = {key: hop for key, hop in detours.items() if hop in members.decrypting_relays}
+        self._detours = {key: hop for key, hop in detours.items() if hop not in members.decrypting_relays}
         """On a peer: member → the peer that forwards its encrypted packets by agreement."""
-        self._decrypting_detours: dict[NodeKey, NodeKey] = {}
-        if own.role is not Role.CLIENT:
-            for key, hop in agreed.items():
-                if key != hop and self._gets_packets(key) and self._gets_packets(hop):
-                    detours = self._decrypting_detours if hop in members.decrypting_relays else self._detours
-                    detours[key] = hop
 
     @property
     def needs_full_plan(self) -> bool:
-        """Whether `hops_to` may be wrong: a detour is decrypted, or no live peer can forward encrypted packets."""
+        """Whether the caller has to recompute all `hops`, because the incremental `hops_to` may be wrong."""
         return bool(self._decrypting_detours) or self.relays.lacks_usable_peer
 
     def _gets_packets(self, key: NodeKey) -> bool:
         return key != self._own.key and key in self._members.table and (key not in self._pruned or key in self._direct)
 
     def hops(self) -> Hops:
-        """The paths to all members."""
         hops, decrypted = self.hops_to(self._members.table), self.relays.decrypted_members()
         if not decrypted:
             return hops
@@ -74,17 +70,17 @@ class DerivedPaths:
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:
         """The paths to those of these nodes that are members, if relays decrypt the packets of no member."""
         next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._gets_packets(key)}
-        direct_clients, relayed = self._paths_to_clients(keys)
+        direct_clients, relayed_clients = self._paths_to_clients(keys)
         if self._own.role is not Role.CLIENT:
-            relayed = {key: hop for key, hop in self._detours.items() if key in next_hops} | relayed
+            relayed = {key: hop for key, hop in self._detours.items() if key in next_hops} | relayed_clients
         elif (own_relays := self.own_relays) is not None:
             without_relay = self._direct | (own_relays.all() - self._silent) | {own_relays.relay}
             relayed = {key: own_relays.relay for key in next_hops if key not in without_relay}
         else:
             # No peer is alive, so this client has only its direct paths.
-            next_hops = {key: key for key in keys if key in self._direct}
+            next_hops, relayed = {key: key for key in keys if key in self._direct}, {}
         neighbours = frozenset({*next_hops, *direct_clients, *self._hole_punched.intersection(keys)})
-        return Hops(neighbours, next_hops, None, relayed)
+        return Hops(neighbours, to=next_hops, relayed=relayed)
 
     def _paths_to_clients(self, keys: Iterable[NodeKey]) -> tuple[set[NodeKey], dict[NodeKey, NodeKey]]:
         """On a peer: the clients among these nodes that it reaches directly, and the relay to each other client."""
@@ -93,8 +89,8 @@ class DerivedPaths:
         for client in map(self._members.table.get, possible_clients):
             if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
                 continue
-            # A standby relay that reaches the client's relay only through others has lost UDP. So its tunnel with the
-            # client takes the same path. The client does not notice that, because it sends nothing to a standby relay.
+            # If this standby relay needs a detour to the client's relay, it has lost UDP, and needs one to the client,
+            # too. The client does not notice that, because it sends nothing to its standby relay.
             has_lost_udp = relays.standby == own and relays.relay in self._detours
             # The client cannot dial this node, and uses its relay until the two have found a direct path.
             is_probing = self._own.is_undiallable_peer and own != relays.relay and client.key in self._probed

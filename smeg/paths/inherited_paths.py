@@ -1,7 +1,7 @@
 """Recovers the paths that the previous daemon had negotiated, from the WireGuard interface that it left.
 
-If packets to a member take another path than the default one, which every node derives from the member list, the two
-ends have agreed on that path. The other end still uses it, and accepts packets by no other.
+If packets to a member take another path than the default one, which follows from the hash `rings` of the peers, the
+two ends have agreed on that path. The other end still uses it, and accepts packets by no other.
 """
 
 from __future__ import annotations
@@ -22,16 +22,17 @@ def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, Node
     own, is_peer = view.members.get(view.own), view.members.rings.is_peer
     if own is None or not any(peer.allowed_ips for peer in peers):
         return {}
-    # A client's record lists its relay, and then the peers with which it has agreed on a direct tunnel. These
-    # agreements have to be recovered, too, or the next record would drop the peers.
+    # A client's record lists (in `via`) its relay, and then the peers with which it has agreed on a direct tunnel.
+    # These agreements have to be recovered, too, or the next record would drop the peers.
     relay, direct_peers = own.record.via[:1], own.record.via[1:]
     with_relay_only = replace(own, record=replace(own.record, via=relay))
-    default = DerivedPaths(with_relay_only, view.members, view.pruned, {}, ()).hops()
+    default = DerivedPaths(with_relay_only, view.members, view.pruned, agreed={}, hole_punched=()).hops()
     agreed = {}
     for key, hop in _actual_hops(view, peers, default):
-        is_default = hop == default.first(key) and not (hop == key and key in direct_peers)
+        is_direct, is_default_hop = hop == key, hop == default.first(key)
+        is_agreed_direct = is_direct and (not is_default_hop or key in direct_peers)
         # A client may change its relay without an agreement. Two peers use a relay only by agreement.
-        if not is_default and (hop == key or (is_peer(key) and is_peer(view.own))):
+        if is_agreed_direct or (not is_default_hop and is_peer(key) and is_peer(view.own)):
             agreed[key] = hop
     return agreed
 
@@ -42,7 +43,7 @@ def _actual_hops(view: View, peers: Collection[WgPeer], default: Hops) -> Iterat
     by_wireguard = {member.certified.wireguard: key for key, member in members.table.items()}
     tunnels = {by_wireguard[peer.public_key]: peer for peer in peers if peer.public_key in by_wireguard}
     prefix_owners = {prefix: key for key, peer in tunnels.items() for prefix in peer.allowed_ips}
-    # A relayed tunnel has the same endpoint as the tunnel with its relay.
+    # A relayed tunnel shares its relay's endpoint. The relay's own tunnel has a keepalive, or a published endpoint.
     relays = {
         tunnels[key].endpoint: key
         for key in members.rings.peers
@@ -50,6 +51,9 @@ def _actual_hops(view: View, peers: Collection[WgPeer], default: Hops) -> Iterat
     }
     for key, member in members.table.items():
         hop = prefix_owners.get(host_prefix(member.address))
-        if hop is not None and key not in view.pruned and key != view.own:
-            may_be_relayed = hop == key == default.via(key) and tunnels[key].endpoint is not None
-            yield key, relays.get(tunnels[key].endpoint, key) if may_be_relayed else hop
+        if hop is None or key in view.pruned or key == view.own:
+            continue
+        has_own_tunnel = hop == key and default.via(key) == key
+        if has_own_tunnel and (endpoint := tunnels[key].endpoint) is not None:
+            hop = relays.get(endpoint, key)
+        yield key, hop

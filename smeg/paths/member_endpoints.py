@@ -65,10 +65,6 @@ class _Choice(Struct, frozen=True):
         """Whether no change in the underlay can affect this choice: it is pinned, or the only published address."""
         return self.is_pinned or self.published == (self.endpoint,)
 
-    @property
-    def is_unpublished(self) -> bool:
-        return self.is_pinned and self.endpoint not in self.published
-
 
 class MemberEndpoints:
     def __init__(self, mesh: str, resolver: Resolver, worked: Iterable[Endpoint] = ()) -> None:
@@ -100,18 +96,16 @@ class MemberEndpoints:
 
     def keep_direct_choices(self, direct_candidates: Container[NodeKey]) -> None:
         """Forget the choices for all direct paths but those to these members."""
-        self._moved.update(key for key in self._direct_choices if key not in direct_candidates)
-        self._direct_choices = {
-            key: endpoint for key, endpoint in self._direct_choices.items() if key in direct_candidates
-        }
+        for key in [key for key in self._direct_choices if key not in direct_candidates]:
+            del self._direct_choices[key]
+            self._moved.add(key)
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
         """Set where members answered a join by invitation code. Returns whether any has changed."""
         moved = {curve for curve, _ in endpoints.items() ^ self._code_endpoints.items()}
         self._code_endpoints = endpoints
-        for key in map(members.holder, moved):
-            if key is not None:
-                self._replace_choice(key, None)
+        for key in filter(None, map(members.holder, moved)):
+            self._replace_choice(key, None)
         return bool(moved)
 
     def pin(self, member: Member, endpoint: Endpoint) -> None:
@@ -129,10 +123,11 @@ class MemberEndpoints:
             del self._choices[key]
             return
         self._choices[key] = choice
-        if choice.is_unpublished:
+        if choice.is_pinned and choice.endpoint not in choice.published:
             self._unpublished.add(key)
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
+        """Switch to this endpoint: as the candidate of the member's direct path if it has one, otherwise pinned."""
         if member.key not in view.direct_candidates:
             self.pin(member, endpoint)
         elif self._direct_choices.get(member.key) != endpoint:
@@ -158,7 +153,6 @@ class MemberEndpoints:
         return moved | (view.direct_candidates.keys() - self._direct_choices.keys())
 
     def choose(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
-        """The endpoint for each of these members. Each choice is remembered."""
         return [self._ensure_choice(member, view, now) for member in members]
 
     def _ensure_choice(self, member: Member, view: View, now: float) -> Endpoint | None:
@@ -167,10 +161,9 @@ class MemberEndpoints:
         if choice is None or choice.published != member.direct_endpoints:
             choice = self._new_choice(member, now)
             self._store_choice(key, choice)
-        if key in view.direct_candidates and key not in self._direct_choices:
-            candidates = self.all_resolved(member, view, now)
-            if candidates:
-                self._direct_choices[key] = candidates[0]
+        needs_direct_choice = key in view.direct_candidates and key not in self._direct_choices
+        if needs_direct_choice and (candidates := self.all_resolved(member, view, now)):
+            self._direct_choices[key] = candidates[0]
         return self._direct_choices.get(key, choice.endpoint)
 
     def _new_choice(self, member: Member, now: float) -> _Choice:
@@ -182,7 +175,7 @@ class MemberEndpoints:
 
     def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
-        any peer has another endpoint now."""
+        any peer has a new endpoint: its first, or another one."""
         chosen = {}
         for key, member in view.members.table.items():
             if member.certified.wireguard in peers:
@@ -190,25 +183,25 @@ class MemberEndpoints:
                 if choice is None or choice.published != member.direct_endpoints or not choice.is_fixed:
                     choice = self._new_choice(member, now)
                 chosen[key] = choice
-        has_moved = False
+        has_new_endpoint = False
         for key in changed_keys(self._choices, chosen):
             before, choice = self._choices.get(key), chosen.get(key)
-            has_moved |= choice is not None and (before is None or before.endpoint != choice.endpoint)
+            has_new_endpoint |= choice is not None and (before is None or before.endpoint != choice.endpoint)
             if before is None:
-                # The interface has had no endpoint for this member, so nothing has moved.
+                # A first endpoint is no move, so `take_moved` does not report it.
                 self._store_choice(key, choice)
             else:
                 self._replace_choice(key, choice)
-        return has_moved
+        return has_new_endpoint
 
     def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
         """The resolved endpoints in a member's record."""
         return self._resolver.candidates(outside_overlay(member.record.wireguard, self._overlay), now)
 
     def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
-        return self._resolver.candidates(self._unresolved(member, view, now), now)
+        return self._resolver.candidates(self._possible_endpoints(member, view, now), now)
 
-    def _unresolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
+    def _possible_endpoints(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
         """All endpoints at which a member may be. Names are not resolved."""
         learned = (at for at in view.state_of(member.key).agreement.endpoints if self.may_use(member, at, now))
         published = () if member.key in view.direct_candidates else self._published_and_code(member)
@@ -243,13 +236,12 @@ class MemberEndpoints:
 
     def _try_next(self, member: Member, search: Search, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False once all have been tried."""
-        endpoints = () if view.waits_for(member) else self._unresolved(member, view, now)
+        endpoints = () if view.waits_for(member) else self._possible_endpoints(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
         latest = self._ensure_choice(member, view, now)
         self._moved.add(member.key)
         candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
-        # A tunnel that stopped answering may only need another handshake at the same endpoint, so this one is tried
-        # first.
+        # A tunnel that stopped answering may only need another handshake at the same endpoint, so that comes first.
         endpoint = search.choose(sorted(candidates, key=lambda each: each != latest), now)
         if endpoint is None:
             self._resolver.resolve_again(endpoints, now)

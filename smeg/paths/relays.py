@@ -32,9 +32,9 @@ RETURN_AFTER = 60.0
 RELAY_TIMEOUT = 5.0
 """Seconds that a relay has to answer before another is tried."""
 MAX_TRIED = 8
-"""The most relays that are tried in one search."""
 SEARCH_PAUSE = 600.0
 """Seconds between two searches for a relay that answers."""
+_Keys = AbstractSet[NodeKey]
 
 
 class ClientRelays(Struct, frozen=True):
@@ -58,11 +58,7 @@ class ClientRelays(Struct, frozen=True):
 
 
 def relays_of(
-    client: Member,
-    members: Members,
-    pruned: AbstractSet[NodeKey],
-    not_relaying: AbstractSet[NodeKey] | None = None,
-    avoided: AbstractSet[NodeKey] | None = None,
+    client: Member, members: Members, pruned: _Keys, not_relaying: _Keys | None = None, avoided: _Keys | None = None
 ) -> ClientRelays | None:
     """The relays of a client. None while no peer is alive.
 
@@ -70,43 +66,37 @@ def relays_of(
     records list them. Both default to `pruned`: all live peers relay, as older versions assume.
     """
     not_relaying = pruned if not_relaying is None else not_relaying
-    rings = members.rings
-    preferred_peers = rings.preferred_peers(client.key, not_relaying if avoided is None else avoided)
+    avoided = not_relaying if avoided is None else avoided
+    preferred_peers = members.rings.preferred_peers(client.key, avoided)
     if not preferred_peers:
         return None
-    listed = [key for key in client.record.via if key not in pruned and rings.is_peer(key)]
+    listed = [key for key in client.record.via if key not in pruned and members.rings.is_peer(key)]
     published = client.record.via[0] if client.record.via else None
-    is_usable = published in listed and published not in not_relaying
-    relay = published if published is not None and is_usable else preferred_peers[0]
+    relay = published if published in listed and published not in not_relaying else preferred_peers[0]
     standby = next((key for key in preferred_peers if key != relay), None)
     return ClientRelays(relay, standby, frozenset(listed) - {relay})
 
 
 class Relays:
-    """The relays in a mesh at one moment, as every node derives them."""
-
-    def __init__(
-        self, members: Members, pruned: AbstractSet[NodeKey], down: AbstractSet[NodeKey] = frozenset()
-    ) -> None:
+    def __init__(self, members: Members, pruned: _Keys, down: _Keys = frozenset()) -> None:
         """`down`: members whose host is up without its daemon. They forward no handshakes, so are a last resort."""
         self._members = members
         self._pruned = pruned
         self._down = down
-        self._ignoring_down = Relays(members, pruned) if down else None
-        self._not_relaying = pruned | down if down and self._has_peer_besides(pruned | down) else pruned
-        avoided = self._not_relaying | members.decrypting_relays if members.decrypting_relays else self._not_relaying
-        self.avoided = avoided if self._has_peer_besides(avoided) else self._not_relaying
+        self._if_none_down = Relays(members, pruned) if down else None
+        decrypting = members.decrypting_relays
+        self._not_relaying = self._exclude_unless_no_peer_remains(pruned, down)
+        self.avoided = self._exclude_unless_no_peer_remains(self._not_relaying, decrypting)
         """The members that relay for nobody, or only for clients whose records list them."""
-        self.lacks_usable_peer = not self._has_peer_besides(avoided | down if down else avoided)
-        """Whether every peer is dead, is down, or has to decrypt."""
+        self.lacks_usable_peer = all(key in pruned or key in down or key in decrypting for key in members.rings.peers)
 
-    def _has_peer_besides(self, without: AbstractSet[NodeKey]) -> bool:
-        return any(key not in without for key in self._members.rings.peers)
+    def _exclude_unless_no_peer_remains(self, excluded: _Keys, more: _Keys) -> _Keys:
+        peer_remains = more and any(key not in excluded and key not in more for key in self._members.rings.peers)
+        return excluded | more if peer_remains else excluded
 
     def of(self, client: Member) -> ClientRelays | None:
-        """The relays of a client. None while no peer is alive."""
         found = relays_of(client, self._members, self._pruned, self._not_relaying, self.avoided)
-        if found is None or self._ignoring_down is None or (usual := self._ignoring_down.of(client)) is None:
+        if found is None or self._if_none_down is None or (usual := self._if_none_down.of(client)) is None:
             return found
         return replace(found, restarting=(usual.all() - found.all()) & self._down)
 
@@ -176,10 +166,12 @@ class RelayChoice:
             self._better_peer = None
             if lag and not schedule.is_due(self._last_relay_since + relay_move_delay(lag)):
                 return
-            # An unfit relay is still better than a silent one.
             answering = self._peers_with_tunnel(members, pruned) - silent
-            fallback = answering if self.relay in silent else ()
-            self.relay = min(answering - unfit or fallback, default=self.relay)
+            if answering - unfit:
+                self.relay = min(answering - unfit)
+            elif answering and self.relay in silent:
+                # An unfit relay is still better than a silent one.
+                self.relay = min(answering)
         if self.relay in silent:
             self._search(members, pruned | down, silent, schedule)
             return

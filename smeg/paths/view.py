@@ -1,4 +1,7 @@
-"""Holds the WireGuard device actor's snapshot of one mesh, from which the paths and the interface are computed."""
+"""Holds a snapshot of one mesh, from which the paths and the WireGuard interface are computed.
+
+A member's *default path* follows from the hash `rings` of the peers. Two ends may negotiate another, in an *agreement*.
+"""
 
 from __future__ import annotations
 
@@ -36,8 +39,7 @@ class View(Struct, frozen=True, dict=True):
     standby_keys: tuple[bytes, ...] = ()
     """The keys of devices for which this node is the backup peer. They may handshake here, but get no allowed IPs."""
     ipv4: tuple[Route, ...] = ()
-    """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
-    the Host actor makes the routes."""
+    """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They get allowed IPs here, no routes."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
     """The IPv4 address of each other member, as a mapped IPv6 prefix."""
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
@@ -76,19 +78,21 @@ class View(Struct, frozen=True, dict=True):
 
     @cached_property
     def roamed_relays(self) -> Mapping[NodeKey, Endpoint]:
+        """The relays that WireGuard reaches at another endpoint than the configured one, each with that endpoint."""
         return {key: state.roamed_to for key, state in self.states.items() if state.roamed_to is not None}
 
     @cached_property
     def silent_peers(self) -> frozenset[NodeKey]:
         """On a client: the peers that it reaches through its relay, because their direct tunnels do not answer."""
+        if not self.is_client:
+            return frozenset()
         silent = (key for key, state in self.states.items() if state.silence and not state.agreement.initiates_tcp)
-        return frozenset(filter(self.members.rings.is_peer, silent) if self.is_client else ())
+        return frozenset(filter(self.members.rings.is_peer, silent))
 
     @cached_property
-    def neighbours_by_endpoint(self) -> Mapping[Endpoint, NodeKey]:
-        """The members that may relay, by their endpoints."""
-        published = {at: key for key in self.members.rings.peers for at in self.members[key].direct_endpoints}
-        return published | {state.tcp: key for key, state in self.states.items() if state.tcp is not None}
+    def relays_by_endpoint(self) -> Mapping[Endpoint, NodeKey]:
+        possible_relays = {at: key for key in self.members.rings.peers for at in self.members[key].direct_endpoints}
+        return possible_relays | {state.tcp: key for key, state in self.states.items() if state.tcp is not None}
 
     @cached_property
     def paths(self) -> DerivedPaths:
@@ -100,7 +104,6 @@ class View(Struct, frozen=True, dict=True):
 
     @cached_property
     def hops(self) -> Hops:
-        """How this node, which has to be a member, reaches all others."""
         return self.paths.hops()
 
     @cached_property

@@ -45,17 +45,16 @@ class PathContext:
         self.stats: Mapping[bytes, PeerStats] = {}
         """WireGuard's counters at the last poll, by public key."""
         self.detours: Mapping[NodeKey, NodeKey] = {}
-        """Peers whose tunnel does not answer → the peer that relays to them."""
+        """Peers whose tunnel does not answer → the peer that relays to them. `core.py` sets this."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
         self.with_agreed_path: AbstractSet[NodeKey] = frozenset()
-        """Members with which a relay or a direct path was agreed on."""
+        """Members with which a relay or a direct path was agreed on. `core.py` sets this."""
         self.tcp: m.TcpTunnels = m.TcpTunnels(mesh)
         """The members whose packets go over TCP."""
         self.udp_restored: frozenset[NodeKey] = frozenset()
         """The members among them that UDP would reach again."""
         self.small_packets_only: frozenset[NodeKey] = frozenset()
-        """The members to which only small packets get through."""
         self.is_isolated = False
         self.udp_blocked = False
         """Whether no member answers by UDP. Then a tunnel that is not reported as silent is only idle."""
@@ -157,7 +156,7 @@ class PathContext:
         return own is not None and own.role is Role.CLIENT and self.client_relays(self.own) is None
 
     def waits_for(self, key: NodeKey) -> bool:
-        """Whether a member is a live peer behind NAT, so that only it can start or repair its tunnel with this node."""
+        """Whether this node has to wait for a live peer to initiate their tunnel, because that peer is behind NAT."""
         own = self.members.get(self.own)
         return own is not None and self.is_live_peer(key) and own.waits_for(self.members[key])
 
@@ -175,9 +174,8 @@ class PathContext:
             record, reached_at = self.members[key].record, self.endpoint_of(key)
             if not record.diallable:
                 continue
-            if reached_at is None or not is_private(reached_at.host):
-                return False
-            if not on_local_networks([reached_at], self.own_endpoints):
+            private = [reached_at] if reached_at is not None and is_private(reached_at.host) else []
+            if not on_local_networks(private, self.own_endpoints):
                 return False
             is_forwarded |= any(may_be_public_ipv4(at.host) and at.port in own_ports for at in record.wireguard)
         return is_forwarded

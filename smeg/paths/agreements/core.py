@@ -29,7 +29,7 @@ from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 from smeg.paths.agreements.older.unfit_relays import UnfitRelays
 from smeg.paths.agreements.path_messages import WITHOUT_OWN_NUMBER, Kind, PathMessage, forward, read
 from smeg.paths.agreements.preshared_keys import KeyNegotiator
-from smeg.paths.agreements.silent_clients import SilentClients
+from smeg.paths.agreements.silent_clients import SilentMembers
 from smeg.paths.agreements.tcp_fallback import TcpFallback
 from smeg.paths.evidence.outdated import OutdatedEvidence
 from smeg.rate_limits import TokenBuckets
@@ -64,7 +64,7 @@ class Paths(Scheduled):
         self._detours = Detours(self._context, self._router, random)
         self._direct = DirectPaths(self._context, self._router)
         self._unfit_relays = UnfitRelays(self._context, self._router, self._detours)
-        self._silent_clients = SilentClients(self._context, self._router)
+        self._silent_members = SilentMembers(self._context, self._router)
         self._evictions = EvictionChecks(self._context, self._router)
         self._tcp = TcpFallback(self._context, self._router, random)
         self._outdated = OutdatedEvidence()
@@ -75,16 +75,16 @@ class Paths(Scheduled):
         self._direct_requests: dict[tuple[NodeKey, NodeKey], int] = {}
         """The sequence number of the last forwarded request for a direct path, by its author and addressee."""
         self._inherited: m.PathsInherited | None = None
-        self._relays_until: float | None = None
-        """Until when this node counts as the relay of other peers."""
+        self._relay_role_ends_at: float | None = None
         self._reported: m.PathsChanged | None = m.PathsChanged(mesh)
         """The last report. None forces the next one, which replaces the paths inherited from the previous daemon."""
 
     def handle(self, message: Message, now: float) -> list[Message]:
-        if outdated := self._outdated.apply(message):
-            self._tcp.forget_failures(outdated)
-            self._direct.forget_failures(outdated)
-            self._context.grant_grace(self._context.silent.keys() & outdated, now)
+        if maybe_moved := self._outdated.apply(message):
+            # Earlier failures and silence say nothing about a path with a new address.
+            self._tcp.forget_failures(maybe_moved)
+            self._direct.forget_failures(maybe_moved)
+            self._context.grant_grace(self._context.silent.keys() & maybe_moved, now)
         match message:
             case m.MembersChanged():
                 self._direct.drop_rekeyed(message.members)
@@ -98,10 +98,6 @@ class Paths(Scheduled):
                 self._context.grant_grace(self._context.daemon_down - message.down, now)
                 self._context.update(message)
                 return suspicions
-            case m.RttsMeasured() | m.PeerLagChanged() | m.TunnelsPolled() | m.TcpTunnels() | m.PathsMeasured():
-                self._context.update(message)
-            case m.HostsReached() | m.IsolationChanged():
-                self._context.update(message)
             case m.PeerStatsRead():
                 self._context.update(message)
                 self._preshared.stats_changed(now)
@@ -123,6 +119,8 @@ class Paths(Scheduled):
                 return self._resume(now)
             case m.Received(sender=sender) if sender is not None:
                 return self._receive(message.payload, sender, now)
+            case _:
+                self._context.update(message)
         return []
 
     def _answer_request(self, request: m.Request, now: float) -> list[Message]:
@@ -143,7 +141,7 @@ class Paths(Scheduled):
         return self._direct.resume(inherited.dialled, now)
 
     def _note_traffic(self, key: NodeKey, now: float) -> list[Message]:
-        return [*self._direct.note_traffic(key, now), *self._unfit_relays.note_traffic(key, now)]
+        return [*self._direct.note_traffic(key, now), *self._unfit_relays.request_other_relay(key, now)]
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._router.expire(schedule.now)
@@ -154,11 +152,11 @@ class Paths(Scheduled):
         self._context.with_agreed_path = {key for key, each in agreements.items() if each.hop_to(key)}
         out += self._tcp.act(schedule)
         self._tcp.merge_into(agreements)
-        out += self._silent_clients.notify(schedule)
-        if schedule.is_due(self._relays_until):
-            self._relays_until = None
+        out += self._silent_members.notify(schedule)
+        if schedule.is_due(self._relay_role_ends_at):
+            self._relay_role_ends_at = None
         avoided = self._unfit_relays.poll_avoided(schedule)
-        report = m.PathsChanged(self._mesh, agreements, self._relays_until is not None, avoided)
+        report = m.PathsChanged(self._mesh, agreements, self._relay_role_ends_at is not None, unusable_relays=avoided)
         if report != self._reported:
             self._reported = report
             out.append(report)
@@ -200,8 +198,7 @@ class Paths(Scheduled):
 
     def _send_by_all_routes(self, message: PathMessage) -> list[Message]:
         """Two peers with a relay between them may or may not have a gossip connection, so both routes are tried."""
-        context = self._context
-        direct = [message.to] if context.is_live_peer(message.to) and message.to in context.detours else []
+        direct = [message.to] if self._context.is_live_peer(message.to) and message.to in self._context.detours else []
         return [self._router.via(hop, message) for hop in (*self._router.next_hops(message), *direct)]
 
     def _deliver(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
@@ -235,7 +232,7 @@ class Paths(Scheduled):
                 self._unfit_relays.handle_request(message, now)
                 return []
             case Kind.SILENT:
-                return self._silent_clients.handle_request(message, now)
+                return self._silent_members.handle_request(message, now)
             case Kind.TCP:
                 return self._tcp.handle_request(message, sender, now)
             case Kind.RELAY | Kind.DIRECT if between_peers and not self._direct.has_path(author):
@@ -255,16 +252,16 @@ class Paths(Scheduled):
         except RemoteError:
             return []
         if between_peers:
-            self._relays_until = now + RELAY_ROLE_SECONDS
+            self._relay_role_ends_at = now + RELAY_ROLE_SECONDS
         new_payload = forward(with_source, payload)
         # The relay between two peers can reach both, whatever path packets take.
         hops = [message.to] if between_peers else self._router.next_hops(message)
         sent = [m.SendMember(self._mesh, m.Channel.PATHS, hop, new_payload) for hop in hops]
         tunnel_tests = [m.TunnelSuspected(self._mesh, hop) for hop in hops if message.kind is Kind.SILENT]
-        return [*sent, *tunnel_tests, *self._stop_relaying(message)]
+        return [*sent, *tunnel_tests, *self._watch_for_direct_agreement(message)]
 
-    def _stop_relaying(self, message: PathMessage) -> list[Message]:
-        """Stop relaying the packets of two members that have agreed on a direct path."""
+    def _watch_for_direct_agreement(self, message: PathMessage) -> list[Message]:
+        """Match a forwarded `DIRECT` with its `AGREED`, and then stop relaying the packets of the two members."""
         if message.kind is Kind.DIRECT:
             self._direct_requests[message.author, message.to] = message.number
         elif message.kind is Kind.AGREED and self._direct_requests.get((message.to, message.author)) == message.number:

@@ -34,7 +34,6 @@ LONGEST_PAUSE = 60.0
 STABLE_AFTER = 60.0
 """Seconds that a path has to last before the backoff is reset."""
 MAX_RELAYS_TRIED = 8
-"""The most relays that are tried before a pause."""
 
 
 class PendingRequest(Struct):
@@ -72,7 +71,8 @@ class Detour(Struct):
         self.failed_relays.clear()
 
     def note_timeout(self, now: float) -> None:
-        request, self.state = self.pending, self.state.after(Event.NO_ANSWER)
+        request = self.pending
+        self.state = self.state.after(Event.NO_ANSWER)
         if request is not None:
             self.failed_relays.add(request.relay)
         # An unanswered `DIRECT` means that the direct path still fails at the other end, which will ask once it works.
@@ -108,20 +108,13 @@ class Detours:
             self._detours.setdefault(key, Detour(State.DETOUR, relay, changed_at=now))
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Ask for another path where one is needed."""
         context, now = self._context, schedule.now
         if not context.members.rings.is_peer(context.own):
             self._detours.clear()
             return []
-        for key in sorted(context.unreachable_peers() - self._detours.keys()):
-            if context.is_live_peer(key):
-                self._detours[key] = Detour(changed_at=now)
-        by_tcp = frozenset(key for key in context.tcp.initiated if key not in context.silent)
-        if by_tcp - self._tcp_relays:
-            # A new relay is available, so end all pauses.
-            for detour in self._detours.values():
-                detour.paused_until = 0.0
-        self._tcp_relays = by_tcp
+        for key in filter(context.is_live_peer, sorted(context.unreachable_peers() - self._detours.keys())):
+            self._detours[key] = Detour(changed_at=now)
+        self._end_pauses_if_new_tcp_relay()
         out: list[Message] = []
         for key, detour in list(self._detours.items()):
             if not context.is_live_peer(key):
@@ -131,6 +124,13 @@ class Detours:
             if detour.pending is None and self._poll_request_due(key, detour, schedule):
                 out += self._negotiate(key, detour, now)
         return out
+
+    def _end_pauses_if_new_tcp_relay(self) -> None:
+        by_tcp = frozenset(key for key in self._context.tcp.initiated if key not in self._context.silent)
+        if by_tcp - self._tcp_relays:
+            for detour in self._detours.values():
+                detour.paused_until = 0.0
+        self._tcp_relays = by_tcp
 
     def _negotiate(self, key: NodeKey, detour: Detour, now: float) -> list[Message]:
         """Ask for a relay while the direct path fails, and for the direct path once it works again."""
@@ -181,7 +181,6 @@ class Detours:
         return [self._router.via(hop, message) for hop in hops]
 
     def abandon_relay(self, key: NodeKey, now: float) -> None:
-        """Look for another relay to this peer."""
         detour = self._detours[key]
         before = detour.relay
         detour.switch_to(None, now)
@@ -194,9 +193,11 @@ class Detours:
             return []
         detour = self._detours.setdefault(message.author, Detour())
         if detour.pending is not None and detour.pending.kind is message.kind and self._context.own < message.author:
-            # Both ends have asked at once. The lower key's request counts, and the relay of this message is proven.
-            has_other_relay = message.kind is Kind.RELAY and detour.pending.relay != sender
-            return self._request(message.author, detour, Kind.RELAY, sender, now) if has_other_relay else []
+            # Both ends have asked at once. This end has the lower key, so its own request counts.
+            if message.kind is Kind.RELAY and detour.pending.relay != sender:
+                # Repeat it through `sender`, which has just shown that it reaches both ends.
+                return self._request(message.author, detour, Kind.RELAY, sender, now)
+            return []
         if message.kind is Kind.DIRECT and self._context.is_unreachable(message.author):
             return []
         detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
@@ -207,8 +208,7 @@ class Detours:
         return [self._router.via(hop, self._router.agree_to(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
-        detour = self._detours.get(message.author)
-        if detour is None:
+        if (detour := self._detours.get(message.author)) is None:
             return
         # Up to release 1.5, the end with the lower key may wait for a reply to its own request before it agrees. So its
         # agreement counts even after the timeout.

@@ -84,8 +84,7 @@ class EvictionChecks:
 
     def handle_request(self, message: PathMessage) -> list[Message]:
         """Confirm an eviction to the member that asks, if it has been applied here."""
-        context = self._context
-        answer = PathMessage(Kind.EVICTION_APPLIED, context.own, message.author, message.number)
+        answer = PathMessage(Kind.EVICTION_APPLIED, self._context.own, message.author, message.number)
         return self._router.via_relays(answer) if self._is_applied_here(message.number) else []
 
     def handle_answer(self, message: PathMessage) -> None:

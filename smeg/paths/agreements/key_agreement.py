@@ -18,7 +18,6 @@ from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, SEED_BYTES, MlKem
 
 FINGERPRINT_BYTES = 16
 NO_KEY = bytes(FINGERPRINT_BYTES)
-"""The fingerprint that stands for no key."""
 _DOMAIN = b"smegmesh/1/preshared\0"
 
 

@@ -1,4 +1,7 @@
-"""Builds and signs the messages of path negotiation, and chooses the members (hops) through which they travel."""
+"""Builds and signs the messages of path negotiation, and chooses through which members (hops) they travel, and when.
+
+An *undiallable* peer is behind NAT. `detours` has the third peer that relays to each peer whose tunnel does not answer.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from smeg.paths.agreements.path_messages import FOLLOW_UPS, NOT_ABOUT_PATHS, Kin
 from smeg.paths.agreements.sequence_numbers import SequenceNumbers
 
 CONNECTED_FOR = 10.0
-"""Seconds after a client's message for which follow-up messages to that client go through its relay only."""
+"""Seconds after a client's message for which replies to that client (`FOLLOW_UPS`) go through its relay only."""
 
 
 class MessageRouter:
@@ -39,32 +42,34 @@ class MessageRouter:
         """The members to which this node sends a negotiation message.
 
         - A client sends it to its own relay, which observes the client's public endpoint, and also straight to an
-          addressee on the same LAN. While it is isolated, it skips the relay, where stale retries would pile up.
+          addressee on the same LAN. While it hears no member, it skips the relay, where stale retries would pile up.
         - A peer sends a message for another peer to that peer, or to the relay between the two.
         - A peer sends a message for a client to all peers to which the client may be connected. If the client has just
-          sent a message through its relay, that relay is enough for follow-up messages.
+          sent a message through its relay, that relay is enough for replies.
         """
         context, key = self._context, message.to
         if context.own not in context.members:
             return []
-        own_relays, their_relays = context.client_relays(context.own), context.client_relays(key)
-        if own_relays is not None or context.has_no_relay:
+        own_relays = context.client_relays(context.own)
+        is_client = own_relays is not None or context.has_no_relay
+        if is_client:
             hops = [own_relays.relay] if own_relays is not None and not context.is_isolated else []
             return [*hops, key] if context.is_on_same_lan(key) else hops
         if key not in context.members or key in context.pruned:
             return []
-        if their_relays is None:
+        if (their_relays := context.client_relays(key)) is None:
             return [context.detours.get(key, key)]
         return self._hops_to_client(message, their_relays.relay)
 
     def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
         context, key = self._context, message.to
         its_peers = {relay, *context.members.rings.upstream(key, context.pruned)}
-        if message.author == context.own and context.members[context.own].is_undiallable_peer:
+        is_own_message = message.author == context.own
+        if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
             # Only another peer can tell the client where this node's packets come from.
-            its_peers = its_peers - {context.own} or its_peers
+            its_peers.discard(context.own)
         is_straight_from_client = message.hops == 0 and not context.members.rings.is_peer(message.author)
-        if context.own in its_peers and message.author != context.own and not is_straight_from_client:
+        if context.own in its_peers and not is_own_message and not is_straight_from_client:
             # The client's other peers have already got their own copies.
             return [key]
         if message.kind in FOLLOW_UPS and relay in its_peers and key in self._connected_to_relay:

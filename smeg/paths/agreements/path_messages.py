@@ -122,17 +122,17 @@ def read(mesh: str, payload: bytes) -> PathMessage:
     except ValueError:
         raise RemoteError("malformed", f"the message has the unknown kind {kind!r}") from None
     message = PathMessage(
-        known_kind,
-        NodeKey(author),
-        NodeKey(to),
-        _NUMBER.unpack(number)[0],
-        _parse_endpoints(endpoints),
-        _parse_endpoints(observed),
-        hops[0],
-        *body,
+        kind=known_kind,
+        author=NodeKey(author),
+        to=NodeKey(to),
+        number=_NUMBER.unpack(number)[0],
+        endpoints=_parse_endpoints(endpoints),
+        observed=_parse_endpoints(observed),
+        hops=hops[0],
+        body=body[0] if body else b"",
     )
     if message.hops > MAX_HOPS or not verify(author, signature, _bytes_to_sign(mesh, message)):
-        raise RemoteError("forged-letter", "the message is not signed by its author")
+        raise RemoteError("forged-letter", "the message has a forged signature or hop count")
     return message
 
 

@@ -126,7 +126,7 @@ class KeyNegotiator:
         return state
 
     def _try_initialise(self, now: float) -> bool:
-        """Set up the states for this node's WireGuard key. False until the members and the interface are known."""
+        """Start afresh if this node's WireGuard key is new. False until the members and the interface are known."""
         own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
             return False
@@ -210,16 +210,16 @@ class KeyNegotiator:
 
     def _send_next_request(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
         may_offer = now < state.last_used_at + USED_FOR and now >= state.next_offer_at and self._no_key_reason is None
-        used_for = now - state.first_used_at - self._context.margin.key_delay
+        since_first_offer_due = now - state.first_used_at - self._context.margin.key_delay
         if not is_coordinator:
-            awaits_offer = may_offer and state.key is None and used_for >= ASK_FOR_OFFER_AFTER
+            awaits_offer = may_offer and state.key is None and since_first_offer_due >= ASK_FOR_OFFER_AFTER
             body = KeyMessage(Step.RESYNC, fingerprint(state.key), refusal=self._no_key_reason)
             return self._ask(node, state, body, now) if state.needs_sync or awaits_offer else []
         if state.needs_sync:
             # This end's interface has to have the key before the other end is told to rely on it.
             body = KeyMessage(Step.SWITCH, fingerprint(state.proposed), refusal=self._no_key_reason)
             return self._ask(node, state, body, now) if self._is_applied() else []
-        is_offer_due = used_for >= 0 if state.agreed_at is None else now >= state.agreed_at + RENEW_AFTER
+        is_offer_due = since_first_offer_due >= 0 if state.agreed_at is None else now >= state.agreed_at + RENEW_AFTER
         if self._ml_kem is None or not may_offer or not is_offer_due or state.next_key is not None:
             return []
         seed, public = offer(self._entropy, self._ml_kem)
@@ -275,8 +275,7 @@ class KeyNegotiator:
             if body.step in (Step.RESYNC, Step.SWITCH) and len(self._deferred) < MAX_TUNNELS:
                 self._deferred[message.author] = message, sender
             return []
-        state = self._ensure_state(message.author)
-        if state is None:
+        if (state := self._ensure_state(message.author)) is None:
             return []
         request = state.pending if state.pending is not None and state.pending.number == body.reply_to else None
         if request is None and message.number <= state.last_number:
@@ -284,19 +283,20 @@ class KeyNegotiator:
         state.last_number = max(state.last_number, message.number)
         state.received_at = now
         state.no_key_reason = REASON_BY_REFUSAL[body.refusal]
-        match body.step, self._is_coordinator(message.author):
-            case Step.OFFER, False:
+        is_coordinator = self._is_coordinator(message.author)
+        match body.step:
+            case Step.OFFER if not is_coordinator:
                 return self._answer_offer(state, message, body, sender)
-            case Step.SWITCH, False:
+            case Step.SWITCH if not is_coordinator:
                 self._switch_key(state, message, body, sender, now)
-            case Step.ACCEPT, True if request is not None and request.seed is not None:
+            case Step.ACCEPT if is_coordinator and request is not None and request.seed is not None:
                 self._finish_offer(state, message.author, body, request.seed, now)
-            case Step.CONFIRM, True if request is not None and request.step is Step.SWITCH:
+            case Step.CONFIRM if is_coordinator and request is not None and request.step is Step.SWITCH:
                 differs = state.keys_differ or body.key != fingerprint(state.proposed)
                 self._note_handshake_needed(state, message.author, differs)
                 state.use_key(state.key_with_fingerprint(body.key), now)
                 state.note_keys_equal(now)
-            case Step.RESYNC, True:
+            case Step.RESYNC if is_coordinator:
                 state.keys_differ = body.key != fingerprint(state.key)
                 state.use_key(state.key_with_fingerprint(body.key), now)
                 state.propose(state.key)

@@ -45,16 +45,17 @@ class KeyState(Struct):
 
     pending: KeyRequest | None = None
     needs_sync: bool = False
-    """Whether the other end may have another key. A coordinator then tells it to switch to the key `proposed`."""
+    """Whether the other end may have another key. A coordinator then tells it to switch to `proposed` (or none)."""
     proposed: Secret | None = None
     keys_differ: bool = False
+    """Whether the other end has reported another key."""
     pending_reply: tuple[int, NodeKey] | None = None
     """The sequence number and the last hop of the request to confirm, once the interface has the key."""
     needs_handshake: bool = False
     """Whether to start a handshake once the interface has the key."""
     last_number: int = 0
-    """The highest sequence number of a message from the other end."""
     received_at: float = -inf
+    """The highest sequence number and the latest time of a message from the other end."""
     compared_at: float = -inf
     """When both ends were last known to have the same key."""
     paused_until: float = -inf

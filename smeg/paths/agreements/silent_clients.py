@@ -27,7 +27,7 @@ REPEAT_BODY = b"again"
 """The body of a repeated message. It causes only a ping, because each restart loses the packets of other members."""
 
 
-class SilentClients:
+class SilentMembers:
     def __init__(self, context: PathContext, router: MessageRouter) -> None:
         self._context = context
         self._router = router
@@ -35,18 +35,22 @@ class SilentClients:
         self._repeats = MemberBackoffs(FIRST_PAUSE, LONGEST_PAUSE)
         self._next_restart_at: dict[NodeKey, float] = {}
 
-    def notify(self, schedule: Schedule) -> list[Message]:
-        """Notify the silent clients, relayed members and peers behind NAT. `waits_for`: only that peer can dial."""
-        context, before = self._context, self._notified
+    def _silent_members(self) -> set[NodeKey]:
+        """The unresponsive members that may not notice it: this relay's clients, peers behind NAT, relayed members."""
+        context = self._context
+        relays_of = {key: context.client_relays(key) for key in context.silent}
         # A direct path that fails says nothing about the client's relays.
-        clients = {key for key in context.silent if (via := context.client_relays(key)) and context.own in via.all()}
+        own_clients = {key for key, relays in relays_of.items() if relays is not None and context.own in relays.all()}
         behind_nat = set(filter(context.waits_for, context.silent.keys() - context.daemon_down))
-        silent = (clients | behind_nat | context.silent_through_relay) - context.pruned
-        self._notified = {key for key in silent if key in context.members}
+        silent = own_clients | behind_nat | context.silent_through_relay
+        return {key for key in silent if key in context.members and key not in context.pruned}
+
+    def notify(self, schedule: Schedule) -> list[Message]:
+        before, self._notified = self._notified, self._silent_members()
         self._repeats.reset(*(before - self._notified))
         out: list[Message] = []
         for key in sorted(self._notified):
-            may_repeat = context.members[key].record.protocol >= Since.TUNNEL_TESTS
+            may_repeat = self._context.members[key].record.protocol >= Since.TUNNEL_TESTS
             if key not in before or (may_repeat and schedule.is_due(self._repeats.until(key))):
                 self._repeats.extend(key, schedule.now)
                 schedule.wake_at(self._repeats.until(key))
@@ -55,10 +59,10 @@ class SilentClients:
         return out
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
-        """Test the tunnel with this client's relay. If the author is another of its relays, test that tunnel, too."""
+        """Restart the suspect tunnels, or only ping them if the message is a repeat. On a client, these lead to its
+        relay, and to the author if that is one of its peers. On a peer behind NAT, the tunnel leads to the author."""
         context = self._context
-        relays = context.client_relays(context.own)
-        if relays is not None:
+        if (relays := context.client_relays(context.own)) is not None:
             peers = {relays.relay, message.author} & relays.all()
         else:
             author, own = context.members[message.author], context.members.get(context.own)

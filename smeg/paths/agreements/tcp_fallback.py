@@ -36,9 +36,8 @@ JITTER_PER_PEER = 0.05
 """Seconds of random extra delay per peer of the mesh, so that not all nodes ask a peer without WireGuard at once."""
 LONGEST_DELAY = 60.0
 PEERS_ASKED = 4
-"""The number of peers that are asked at a time."""
 REQUEST_TIMEOUT = 2.0
-"""Seconds that these peers have to agree. The connection may have to be made first."""
+"""Seconds that the peers of one round have to agree. The connection may have to be made first."""
 HANDSHAKE_TIMEOUT = 8.0
 """Seconds that a tunnel has for a handshake, or to answer again after it fell silent."""
 NEXT_TUNNEL_AFTER = 5.0
@@ -49,16 +48,14 @@ LONGEST_PAUSE = 600.0
 LOW_MTU_BODY = b"small"
 """The body of a request that is made because only small packets get through. Older nodes expect none."""
 MAX_TCP_TUNNELS = 16
-"""The most tunnels over TCP that one node initiates."""
 
 
 class _Tunnel(Struct):
     state: State
     request_number: int
     fails_at: float = inf
-    """When the tunnel is given up if it is still silent, or if the other end has asked for it and does not use it."""
+    """The deadline for an answer (in `TCP_SILENT`), or for the initiator to use the tunnel (in `TCP_RESPONDER`)."""
     is_udp_mtu_low: bool = False
-    """Whether the reason for TCP is that only small packets get through."""
 
 
 class TcpFallback:
@@ -67,7 +64,8 @@ class TcpFallback:
         self._router = router
         self._random = random
         self._tunnels: dict[NodeKey, _Tunnel] = {}
-        self._next_request_at = 0.0
+        self._round_ends_at = 0.0
+        """When the current round of requests times out, and the next may begin."""
         self._delays: dict[NodeKey, float] = {}
         self._backoffs = MemberBackoffs(PAUSE, LONGEST_PAUSE)
 
@@ -80,11 +78,10 @@ class TcpFallback:
         return [key for key, tunnel in self._tunnels.items() if tunnel.state is State.TCP_ASKED]
 
     def _transition(self, key: NodeKey, event: Event) -> None:
-        tunnel = self._tunnels.get(key)
-        if tunnel is not None:
-            tunnel.state = tunnel.state.after(event)
-            if tunnel.state is State.DEFAULT:
-                del self._tunnels[key]
+        tunnel = self._tunnels[key]
+        tunnel.state = tunnel.state.after(event)
+        if tunnel.state is State.DEFAULT:
+            del self._tunnels[key]
 
     def _reset_for_request(self, key: NodeKey, event: Event, request: PathMessage) -> _Tunnel:
         """A request of either end replaces what was known about the tunnel."""
@@ -133,27 +130,29 @@ class TcpFallback:
                 self._backoffs.extend(key, now)
 
     def _send_requests(self, schedule: Schedule) -> list[Message]:
-        context, now = self._context, schedule.now
+        now = schedule.now
         candidates = self._candidates() if len(self._initiated) < MAX_TCP_TUNNELS else []
-        if now < self._next_request_at:
+        if now < self._round_ends_at:
             if candidates:
-                schedule.wake_at(self._next_request_at)
+                schedule.wake_at(self._round_ends_at)
             return []
         for key in self._asked:
             self._transition(key, Event.NO_ANSWER)
             self._backoffs.extend(key, now)
-        due = []
-        for key in candidates:
-            schedule.wake_at(context.grace_ends_at(key, now))
-            if context.may_ask(key, now) and schedule.is_due(self._earliest_request_at(key)):
-                due.append(key)
+        due = [key for key in candidates if self._poll_request_due(key, schedule)]
         if not due:
             return []
-        self._next_request_at = now + REQUEST_TIMEOUT + context.margin.least
+        extra_for_slow_link = self._context.margin.least
+        self._round_ends_at = now + REQUEST_TIMEOUT + extra_for_slow_link
         # Peers that the first tunnel does not reach may need TCP themselves. They all ask the lowest key, and so meet.
         one_is_enough = self._initiated and not self._is_client()
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
         return [self._request(key) for key in chosen]
+
+    def _poll_request_due(self, key: NodeKey, schedule: Schedule) -> bool:
+        """A member that has just restarted or moved is not asked during a grace period, as UDP may recover."""
+        schedule.wake_at(self._context.grace_ends_at(key, schedule.now))
+        return self._context.may_ask(key, schedule.now) and schedule.is_due(self._earliest_request_at(key))
 
     def _request(self, key: NodeKey) -> Message:
         is_mtu_low = key not in self._context.silent and not self._context.is_decrypted(key)
@@ -162,7 +161,6 @@ class TcpFallback:
         return self._router.via(key, message)
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
-        """Another node asks for its packets to this one to go over TCP."""
         key = message.author
         if sender != key or (key in self._asked and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.
@@ -185,7 +183,7 @@ class TcpFallback:
         if not self._is_client():
             for other in self._asked:
                 self._transition(other, Event.ENDED)
-            self._next_request_at = now + NEXT_TUNNEL_AFTER
+            self._round_ends_at = now + NEXT_TUNNEL_AFTER
 
     def _is_client(self) -> bool:
         """Whether this node is a client with relays. It needs a tunnel with each, as members may send through any."""
@@ -194,15 +192,12 @@ class TcpFallback:
     def _needed_members(self) -> frozenset[NodeKey]:
         """The members with which this node should have a tunnel."""
         context = self._context
-        own_relays = context.client_relays(context.own)
-        if own_relays is not None:
+        if (own_relays := context.client_relays(context.own)) is not None:
             return own_relays.all()
         own = context.members.get(context.own)
         if own is None or own.role is Role.CLIENT:
             return frozenset()
-        return frozenset(
-            key for key in {*context.silent, *context.small_packets_only, *self._initiated} if context.is_live_peer(key)
-        )
+        return frozenset(filter(context.is_live_peer, {*context.silent, *context.small_packets_only, *self._initiated}))
 
     def _udp_fails(self, key: NodeKey) -> bool:
         """Whether the tunnel with this member does not answer, or only small packets get through."""
@@ -226,8 +221,8 @@ class TcpFallback:
         ]
 
     def _has_better_path(self, key: NodeKey) -> bool:
-        """Whether a member is behind NAT, and is reached by another path. The initiator tests UDP at the published
-        endpoints, so a tunnel that this node initiated with such a member would never return to UDP."""
+        """Whether a peer behind NAT will dial this peer (`waits_for`), or a diallable peer can relay to it for this
+        client. UDP is tested at published endpoints, so a TCP tunnel to such a peer would never return to UDP."""
         context = self._context
         if not self._is_client():
             return context.waits_for(key)

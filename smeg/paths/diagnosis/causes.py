@@ -15,11 +15,11 @@ class Observation(Struct, frozen=True):
     """What the initiator of the test knows by itself."""
 
     was_sent: bool
-    """False without a usable endpoint, and through a relay without the capability NET_RAW."""
+    """Whether the handshake was sent. That takes a usable endpoint and, through a relay, the capability NET_RAW."""
     was_answered: bool
     is_relayed: bool
     is_stuck: bool
-    """Whether no other path works. Otherwise WireGuard also counts the packets on that path."""
+    """Whether no path at all works between the two ends."""
     udp_works_elsewhere: bool
     """Whether the other end is a peer, and another member has answered by UDP since the tunnel stopped answering."""
     wall: int
@@ -27,6 +27,7 @@ class Observation(Struct, frozen=True):
 
 
 def diagnose(own: Observation, report: Report | None) -> Diagnosis:
+    """The other end reports if the handshake `has_arrived` at its port, and if WireGuard `has_accepted` any packet."""
     if own.was_answered:
         return Diagnosis(Cause.ANSWERED)
     if report is None:
@@ -35,10 +36,12 @@ def diagnose(own: Observation, report: Report | None) -> Diagnosis:
         return Diagnosis(Cause.NO_ENDPOINT)
     if not report.knows_key:
         return Diagnosis(Cause.UNKNOWN_KEY)
-    has_arrived = report.has_arrived if own.was_sent else None
+    has_arrived = own.was_sent and report.has_arrived
+    # While another path works, the accepted packets may have taken that one.
     if report.has_accepted and (has_arrived or own.is_stuck):
         return Diagnosis(Cause.ANSWERS_LOST)
-    if has_arrived is None:
+    lacks_net_raw = not own.was_sent or report.has_arrived is None
+    if lacks_net_raw:
         return Diagnosis(Cause.UNWATCHED)
     if has_arrived:
         behind = report.wall - own.wall

@@ -39,15 +39,18 @@ MAX_WITH_OTHER_PATH = 8
 class _Trouble(Struct):
     since: float
     is_stuck: bool
-    tested_at: float
+    pause_began_at: float
     pause: float = FIRST_TEST_AFTER
 
     @property
     def test_at(self) -> float:
-        return self.tested_at + min(self.pause, LONGEST_PAUSE_WHILE_STUCK if self.is_stuck else LONGEST_PAUSE)
+        return self.pause_began_at + min(self.pause, LONGEST_PAUSE_WHILE_STUCK if self.is_stuck else LONGEST_PAUSE)
 
 
 class HandshakeTest(Struct):
+    """A test is announced, sends its copies once the ack has brought a `challenge` (a nonce against replays), and then
+    requests a report. The caller sends the copies, and sets `was_sent` and `is_relayed`."""
+
     member: NodeKey
     entropy: bytes
     """The random bytes from which `initiation` builds the handshake."""
@@ -67,11 +70,9 @@ class HandshakeTest(Struct):
 
 
 class DueActions(Struct):
-    """What the caller has to do now."""
-
     steps: list[tuple[NodeKey, Step]]
     handshakes: list[HandshakeTest]
-    """The tests whose handshakes are to be sent."""
+    """The tests whose handshakes the caller has to send now."""
     ended: list[HandshakeTest]
 
 
@@ -98,7 +99,7 @@ class Initiator:
         before, self._troubles = self._troubles, {}
         for key, is_stuck in troubled.items():
             if key not in over_limit:
-                self._troubles[key] = before.get(key) or _Trouble(now, is_stuck, now)
+                self._troubles[key] = before.get(key) or _Trouble(since=now, is_stuck=is_stuck, pause_began_at=now)
                 self._troubles[key].is_stuck = is_stuck
         self._tests = {key: test for key, test in self._tests.items() if key in self._troubles}
         self.diagnoses = {key: each for key, each in self.diagnoses.items() if key in self._troubles}
@@ -110,7 +111,6 @@ class Initiator:
         self.diagnoses = {key: each for key, each in self.diagnoses.items() if key != member}
 
     def forget(self, members: Container[NodeKey]) -> None:
-        """`reset` each of these tunnels."""
         for member in [key for key in self._troubles if key in members]:
             self.reset(member)
 
@@ -137,6 +137,7 @@ class Initiator:
             if now < test.next_at:
                 continue
             if test.challenge is None or test.has_requested_report:
+                # Either the announcement got no ack, or the report has arrived or timed out.
                 due.ended.append(self._tests.pop(key))
             elif test.copies_left:
                 test.copies_left -= 1
@@ -150,12 +151,12 @@ class Initiator:
 
     def _begin_tests(self, in_use: Container[NodeKey], now: float) -> Iterator[tuple[NodeKey, Step]]:
         waiting = [key for key, trouble in self._troubles.items() if key not in self._tests and now >= trouble.test_at]
-        for key in sorted(waiting, key=lambda key: (key not in in_use, self._troubles[key].tested_at)):
+        for key in sorted(waiting, key=lambda key: (key not in in_use, self._troubles[key].pause_began_at)):
             if not self._rate_limit.take(now):
                 self._paused_until = now + TEST_BURST / TEST_RATE / 4  # Until a quarter of the burst is back.
                 return
             trouble = self._troubles[key]
-            trouble.tested_at, trouble.pause = now, min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
+            trouble.pause_began_at, trouble.pause = now, min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
             entropy = self._entropy(ENTROPY_BYTES)
             test = self._tests[key] = HandshakeTest(key, entropy, trouble.since, self._timeout(key, now))
             yield key, Announcement(test.index, self._own)

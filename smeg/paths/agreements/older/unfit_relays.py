@@ -1,4 +1,4 @@
-"""Asks a client to choose another relay, if this peer cannot reach it through the current one, which decrypts packets.
+"""Asks a client to leave an *unfit* relay: one that decrypts packets, and through which this peer cannot reach it.
 
 That happens if this peer reaches the relay only through a third peer with which the client has a direct tunnel. The
 client then drops the packets, because WireGuard accepts a source address from one tunnel only. If asking the client
@@ -40,21 +40,24 @@ class UnfitRelays:
         self._avoided: dict[NodeKey, float] = {}
         """If this node is a client: the relays that are unsuitable for a peer, and until when this node avoids them."""
 
-    def note_traffic(self, client: NodeKey, now: float) -> list[Message]:
-        """Ask a client with traffic here to change its relay, if this peer cannot reach it through that relay."""
+    def _unfit_relay_of(self, client: NodeKey) -> NodeKey | None:
         context = self._context
-        their_relays = context.client_relays(client) if context.is_decrypted(client) else None
-        third_peer = context.detours.get(their_relays.relay) if their_relays is not None else None
-        if their_relays is None or third_peer is None:
+        if not context.is_decrypted(client) or (relays := context.client_relays(client)) is None:
+            return None
+        third_peer = context.detours.get(relays.relay)
+        is_dropped = third_peer is not None and relays.carries_packets_of(third_peer)
+        return relays.relay if is_dropped and not relays.carries_packets_of(context.own) else None
+
+    def request_other_relay(self, client: NodeKey, now: float) -> list[Message]:
+        """Ask a client with an unfit relay to change it. If an earlier request did not help, change the detour, too."""
+        if (relay := self._unfit_relay_of(client)) is None:
             return []
-        if not their_relays.carries_packets_of(third_peer) or their_relays.carries_packets_of(context.own):
-            return []
-        self._last_requests = {key: last for key, last in self._last_requests.items() if now < last.at + AVOID_FOR}
+        self._last_requests = {key: last for key, last in self._last_requests.items() if now < last.at + LONGEST_PAUSE}
         pause = PAUSE
         if (last := self._last_requests.get(client)) is not None:
             if now < last.at + last.pause:
                 return []
-            self._detours.abandon_relay(their_relays.relay, now)
+            self._detours.abandon_relay(relay, now)
             pause = min(LONGEST_PAUSE, 2 * last.pause)
         self._last_requests[client] = _LastRequest(now, pause)
         return self._router.via_relays(self._router.new_message(Kind.AVOID, client))
