@@ -8,14 +8,14 @@ from smeg.host.ipv6_rules import OWN_ADDRESS_RULE
 from smeg.host.outcome import Outcome
 
 CHECK_EVERY = 30.0
-MINIMAL_CHECK_SECONDS = 120.0
+TUNNELS_ONLY_CHECK_EVERY = 120.0
 """Replaces `CHECK_EVERY` on a host with only tunnels: no IPv4, shared subnets, exit nodes or access rules."""
 RETRY_AFTER = 5.0
 """Seconds until the next check, if something could not be set up."""
 PAUSE_FACTOR = 20.0
 """The pause after a check, as a multiple of its duration. It rate limits the checks that foreign changes trigger."""
-LONGEST_PAUSE = 1.0
-"""In seconds. The pause is longer only if two checks in a row take more than a quarter of this."""
+PAUSE_CAP, MIN_PAUSE_FACTOR = 1.0, 4
+"""The pause is cut to `PAUSE_CAP` seconds, but never to less than `MIN_PAUSE_FACTOR` times the check's duration."""
 
 
 class CheckTimes:
@@ -24,7 +24,6 @@ class CheckTimes:
         """None while no check is planned."""
         self._paused_until = 0.0
         self._last_duration = inf
-        """The seconds that the last check took."""
 
     def check_by(self, time: float) -> None:
         self.next_at = time if self.next_at is None else min(self.next_at, time)
@@ -36,18 +35,20 @@ class CheckTimes:
     def record_check(self, began: float, ended: float, interval: float) -> None:
         """Record a finished check. An early check does not cancel the scheduled one."""
         # Use the faster of the last two checks, because the host may have been frozen during one.
-        duration, self._last_duration = min(self._last_duration, ended - began), ended - began
-        self._paused_until = ended + min(PAUSE_FACTOR * duration, max(LONGEST_PAUSE, 4 * duration))
+        duration = min(self._last_duration, ended - began)
+        self._last_duration = ended - began
+        cap = max(PAUSE_CAP, MIN_PAUSE_FACTOR * duration)
+        self._paused_until = ended + min(PAUSE_FACTOR * duration, cap)
         if self.next_at is not None and self.next_at <= began:
             self.next_at = None
         self.check_by(ended + interval)
 
 
 def interval_after(outcome: Outcome, has_rules: bool) -> float:
-    """The seconds until the next check, unless something changes."""
+    """The seconds until the next check, unless something changes. `has_rules` says that a mesh has an ACL."""
     if outcome.applied.is_worth_retrying:
         return RETRY_AFTER
     plan = outcome.plan
-    rules = [rule for rule in plan.rules if rule.priority != OWN_ADDRESS_RULE]
-    is_minimal = not (plan.has_kill_switch or plan.routes or rules or plan.sysctls or plan.openings or has_rules)
-    return MINIMAL_CHECK_SECONDS if is_minimal else CHECK_EVERY
+    has_routing = bool(plan.routes) or any(rule.priority != OWN_ADDRESS_RULE for rule in plan.rules)
+    has_firewall_rules = plan.has_kill_switch or has_rules or bool(plan.openings)
+    return CHECK_EVERY if has_routing or has_firewall_rules or plan.sysctls else TUNNELS_ONLY_CHECK_EVERY

@@ -5,11 +5,13 @@
 | uses an exit node | use that exit node, and are blocked while it is unavailable |
 | is an exit node, and uses none | leave directly; also while its own exit is paused, or is down with `--or-direct` |
 | neither | are blocked |
+
+A `Layout` has the host's settings and meshes. `DEFAULT` (`::/0`) stands for its service as an exit node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from ipaddress import IPv4Network
 
 from smeg import messages as m
@@ -31,20 +33,22 @@ from smeg.replacing import replace
 
 
 def with_devices(mesh: MeshOnHost, devices: Collection[Device]) -> MeshOnHost:
-    """Add the addresses of these devices to `mesh`. Its `foreign_devices` have this host as their backup peer."""
+    """Add the addresses of these devices to `mesh`. Those from `export --static`, which lack `details`, are skipped."""
 
-    def addresses(device: Device) -> list[Network]:
-        found: list[Network] = [host_prefix(overlay_address(mesh.id, device.wireguard))]
+    def addresses(device: Device) -> Iterator[Network]:
+        yield host_prefix(overlay_address(mesh.id, device.wireguard))
         ipv4 = address_in_file(device)
-        # Another peer has chosen the address of a device for which this host is the backup peer.
-        return [*found, IPv4Network(ipv4)] if ipv4 is not None and IPv4Network(ipv4) in mesh.routed_devices else found
+        # Another peer may have chosen the IPv4 address, so it counts only if the mesh routes it to a device.
+        if ipv4 is not None and IPv4Network(ipv4) in mesh.routed_devices:
+            yield IPv4Network(ipv4)
 
     with_exit = [device for device in devices if device.details and device.details.exit]
+    served_as_backup = [device for device in with_exit if device.primary_peer]
     return replace(
         mesh,
         devices=tuple(each for device in devices if device.details for each in addresses(device)),
         exit_devices=tuple(each for device in with_exit for each in addresses(device)),
-        foreign_devices=tuple(each for device in with_exit if device.primary_peer for each in addresses(device)),
+        foreign_devices=tuple(each for device in served_as_backup for each in addresses(device)),
     )
 
 
@@ -55,20 +59,21 @@ def may_use_other_mesh_exit(layout: Layout, mesh: MeshOnHost) -> bool:
 
 def device_services(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.DeviceServices:
     """How the devices of `mesh` reach the internet. `problem`: why their DNS queries fail."""
-    uses_exit, may_be_exit = layout.ipv4_uses_exit, DEFAULT not in mesh.forbidden
-    exit_interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
-    may_go_direct = not uses_exit or (layout.settings.exit.or_direct and not exit_interface)
-    is_direct = layout.is_exit and may_be_exit and may_go_direct
-    may_forward = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
-    return m.DeviceServices(mesh.id, exit_interface, is_direct, may_be_exit, problem, may_forward)
+    uses_exit = layout.ipv4_uses_exit
+    may_be_exit = DEFAULT not in mesh.forbidden  # The certificate or `exportRoutes` can forbid it in this mesh.
+    exit_interface = next((each.interface for each in layout.meshes if each.has_ipv4_exit and uses_exit), "")
+    falls_back_to_direct = layout.settings.exit.or_direct and not exit_interface
+    is_direct = layout.is_exit and may_be_exit and (falls_back_to_direct or not uses_exit)
+    forwards_ipv6 = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
+    return m.DeviceServices(mesh.id, exit_interface, is_direct, may_be_exit, problem, forwards_ipv6=forwards_ipv6)
 
 
 def blocked_problem(layout: Layout) -> Problem | None:
-    """The problem that devices with `--exit` do not reach the internet."""
-    for why, remedy in filter(None, (_why_blocked(layout, mesh) for mesh in layout.meshes if mesh.exit_devices)):
-        return DEVICE_EXIT_BLOCKED.problem(
-            f"devices with --exit reach the mesh through this peer, but not the internet: {why}", remedy
-        )
+    for mesh in layout.meshes:
+        if mesh.exit_devices and (blocked := _why_blocked(layout, mesh)):
+            why, remedy = blocked
+            message = f"devices with --exit reach the mesh through this peer, but not the internet: {why}"
+            return DEVICE_EXIT_BLOCKED.problem(message, remedy)
     return None
 
 

@@ -60,43 +60,48 @@ _FLOWS = (
 
 
 def counting_chains(hook: str) -> Chains:
-    flows = [flow for flow in _FLOWS if flow.hook == hook]
+    counted = [(flow, family) for flow in _FLOWS if flow.hook == hook for family in (4, 6)]
     for point, priority in _POINTS.items():
         rules = (
-            f"{only(family)} {flow.selector} counter name {flow.counter(family, point)}"
-            for flow, family in product(flows, (4, 6))
+            f"{only(family)} {flow.selector} counter name {flow.counter(family, point)}" for flow, family in counted
         )
         yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", [*_NOT_COUNTED[hook], *rules]
 
 
-class DropMonitor:
-    """Times are monotonic seconds."""
+class _Drops(Struct, frozen=True):
+    first_at: float
+    last_at: float
 
+    def is_persistent(self, now: float) -> bool:
+        return self.last_at - self.first_at >= DROPPING_SECONDS and now - self.first_at >= NOTHING_PASSES_SECONDS
+
+
+class DropMonitor:
     def __init__(self) -> None:
-        self._drops: dict[tuple[_Flow, int], tuple[float, float]] = {}
-        """By flow and family, the times of the first and the last drop since a packet has passed."""
+        self._drops: dict[tuple[_Flow, int], _Drops] = {}
+        """By flow and family, the drops since a packet has last passed."""
 
     def record(self, increments: Counter[str], now: float) -> None:
         """`increments` has the growth of each counter since the last call."""
-        for flow, family in product(_FLOWS, (4, 6)) if increments else list(self._drops):
+        if not increments and not self._drops:
+            return
+        for flow, family in product(_FLOWS, (4, 6)):
             entered, before_rules, after_rules, passed = (increments[flow.counter(family, point)] for point in _POINTS)
-            first, last = self._drops.get((flow, family), (now, now))
-            if not passed and (after_rules or (entered and not before_rules)):
-                self._drops[flow, family] = first, now
-            elif passed or now >= last + EXPIRY_SECONDS:
+            dropped_before_rules = entered and not before_rules
+            drops = self._drops.get((flow, family))
+            if passed:
                 self._drops.pop((flow, family), None)
+            elif dropped_before_rules or after_rules:  # As nothing has passed, packets after the rules were dropped.
+                self._drops[flow, family] = _Drops(first_at=drops.first_at if drops else now, last_at=now)
+            elif drops and now >= drops.last_at + EXPIRY_SECONDS:
+                del self._drops[flow, family]
 
     def problems(self, list_suspects: ListSuspectChains, now: float) -> Iterator[Problem]:
-        if not self._drops:
-            return
+        persistent = [key for key, drops in self._drops.items() if drops.is_persistent(now)]
         for flow in _FLOWS:
-            if families := [family for family in (4, 6) if self._is_persistent(flow, family, now)]:
+            if families := [family for family in (4, 6) if (flow, family) in persistent]:
                 versions = " and ".join(f"IPv{family}" for family in families)
                 message = f"another firewall drops the {versions} {flow.description}"
                 commands = ", ".join(f"`{each}`" for each in list_suspects(flow.hook, families))
                 remedy = "suspects" if commands else DEFAULT_REMEDY
                 yield flow.kind.problem(message, remedy, commands=commands, hook=flow.hook)
-
-    def _is_persistent(self, flow: _Flow, family: int, now: float) -> bool:
-        first, last = self._drops.get((flow, family), (now, now))
-        return last - first >= DROPPING_SECONDS and now - first >= NOTHING_PASSES_SECONDS

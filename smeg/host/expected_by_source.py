@@ -1,9 +1,10 @@
 """Generates sample packets with a source address, to detect foreign policy routing rules that match on the source.
 
 The samples in `expected_routes.py` have no source address. Those here come from this host's mesh addresses, or are
-forwarded for a LAN, containers, a shared subnet or members. They carry the marks that `packet_path.py` would set. The
-sources are samples, too: one for each network, and one for each foreign rule with a source selector.
-`layout.facts` is a snapshot of the kernel's network state.
+forwarded for a LAN, containers, a shared subnet or members. The sources are samples, too: one for each network, and one
+for each foreign rule with a source selector. `layout.facts` is a snapshot of the kernel's network state.
+
+As in `packet_path.py`, `DIRECT_MARK` lets a packet bypass the exit node, and `SHARED_MARK` routes it to shared subnets.
 """
 
 from __future__ import annotations
@@ -11,23 +12,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from itertools import islice, product
 
-from msgspec import Struct
-
 from smeg.host.expected_routes import SAMPLE_PORT, ExpectedRoute, Goal, sample_of
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import NOT_INTERNET, Layout
-from smeg.model.host_setup.host_plan import HostFacts
+from smeg.model.host_setup.host_plan import HostFacts, MeshOnHost
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, OVERLAY_TABLE, Address, Network, Packet
 from smeg.model.tunnels.interface import DIRECT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 MAX_SENDERS = 32
-"""The maximum number of source addresses to check."""
-
-
-class _Sender(Struct, frozen=True):
-    address: Address
-    interface: str
 
 
 def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
@@ -35,20 +28,23 @@ def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> It
     into_meshes = [each for each in working if each.goal is not Goal.THIS_HOST]
     yield from _from_mesh_addresses(layout, into_meshes)
     yield from _from_members(layout)
+    yield from _from_lans(layout, into_meshes)
+
+
+def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
     forwarding = ForwardingPlan(layout, is_filtered=True)
     gateway_lans = {family: forwarding.gateway_lans(family) for family in (4, 6)}
-    for sender, expected in product(islice(_senders(layout), MAX_SENDERS), into_meshes):
-        packet, family = expected.packet, sender.address.version
-        if family == packet.destination.version and _should_enter_mesh(sender, expected, layout, gateway_lans[family]):
+    for (source, interface), expected in product(islice(_senders(layout), MAX_SENDERS), into_meshes):
+        is_same_family = source.version == expected.packet.destination.version
+        is_gateway_lan = interface in gateway_lans[source.version]
+        if is_same_family and _should_enter_mesh(source, is_gateway_lan, expected.goal, layout):
             mark = SHARED_MARK if expected.goal is Goal.SHARED_SUBNET else 0
-            yield replace(
-                expected, packet=Packet(packet.destination, packet.port, mark, sender.address, sender.interface)
-            )
+            yield replace(expected, packet=replace(expected.packet, mark=mark, source=source, iif=interface))
 
 
 def _from_mesh_addresses(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
     for mesh, expected in product(layout.meshes, into_meshes):
-        networks: list[Network] = [mesh.overlay] if mesh.address is None else [mesh.overlay, mesh.address.network]
+        networks = list(_mesh_networks(mesh).values())
         if expected.network in (*networks, *mesh.bridged, *mesh.shared):
             own = (each for each in layout.facts.mesh_addresses if _is_in(each, networks))
             for address in (each for each in own if each.version == expected.packet.destination.version):
@@ -58,14 +54,19 @@ def _from_mesh_addresses(layout: Layout, into_meshes: Collection[ExpectedRoute])
 def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
     """Packets from members to the directly connected subnets that this host advertises."""
     for mesh, network in product(layout.meshes, layout.routed_subnets):
-        members = mesh.overlay if network.version == 6 else mesh.address and mesh.address.network
-        if members and network not in mesh.forbidden and link_at(sample_of(network), layout.facts):
+        member_network = _mesh_networks(mesh).get(network.version)
+        may_advertise = network not in mesh.forbidden
+        if member_network is not None and may_advertise and link_at(sample_of(network), layout.facts):
             mark = DIRECT_MARK if network.version in layout.exit_families else 0
-            packet = Packet(sample_of(network), SAMPLE_PORT, mark, sample_of(members), mesh.interface)
+            packet = Packet(sample_of(network), SAMPLE_PORT, mark, source=sample_of(member_network), iif=mesh.interface)
             yield ExpectedRoute(f"the shared subnet {network}", packet, Goal.OWN_NETWORK, network)
 
 
-def _senders(layout: Layout) -> Iterator[_Sender]:
+def _mesh_networks(mesh: MeshOnHost) -> dict[int, Network]:
+    return {6: mesh.overlay} if mesh.address is None else {6: mesh.overlay, 4: mesh.address.network}
+
+
+def _senders(layout: Layout) -> Iterator[tuple[Address, str]]:
     facts = layout.facts
     rule_sources = (rule.source for each in facts.foreign_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]
@@ -73,7 +74,7 @@ def _senders(layout: Layout) -> Iterator[_Sender]:
     for address in dict.fromkeys(map(sample_of, networks)):
         interface = link_at(address, facts) or _interface_towards(address, facts)
         if interface and all(address != each.ip for each in own):
-            yield _Sender(address, interface)
+            yield address, interface
 
 
 def link_at(address: Address, facts: HostFacts) -> str:
@@ -89,19 +90,19 @@ def _interface_towards(address: Address, facts: HostFacts) -> str:
     return route.interface if route is not None and not route.is_own else ""
 
 
-def _should_enter_mesh(sender: _Sender, expected: ExpectedRoute, layout: Layout, gateway_lans: Collection[str]) -> bool:
+def _should_enter_mesh(address: Address, is_gateway_lan: bool, goal: Goal, layout: Layout) -> bool:
     """Whether such a packet would enter a mesh if there were no foreign rules."""
-    address, is_gateway_lan = sender.address, sender.interface in gateway_lans
     if _is_in(address, layout.routed_subnets):
         # A subnet that is shared in one direction may only reply to members.
-        if expected.goal is Goal.SHARED_SUBNET:
+        if goal is Goal.SHARED_SUBNET:
             return _is_in(address, layout.initiating_subnets)
-        return expected.goal is Goal.MESH or is_gateway_lan
+        return goal is Goal.MESH or is_gateway_lan
     if _is_in(address, NOT_INTERNET):
         return is_gateway_lan
-    # Public IPv6 addresses use only the main table (`ipv6_rules.py`), and no public address uses an exit node.
-    is_in_main = expected.goal is Goal.MESH and OVERLAY_TABLE not in layout.facts.ipv6_tables
-    return is_gateway_lan and (is_in_main if address.version == 6 else expected.goal is not Goal.EXIT)
+    if address.version == 4:
+        return is_gateway_lan and goal is not Goal.EXIT  # No public address uses an exit node.
+    # Public IPv6 addresses use only the main table, which the mesh routes may have left for a table of their own.
+    return is_gateway_lan and goal is Goal.MESH and OVERLAY_TABLE not in layout.facts.ipv6_tables
 
 
 def _is_in(address: Address, networks: Collection[Network]) -> bool:

@@ -1,7 +1,8 @@
 """Generates sample packets with their expected routes, which `misrouting.py` compares with kernel route lookups.
 
 There is one sample for each network, and one for each foreign route or rule inside such a network. So a wrong lookup
-result proves a fault, but correct results do not prove that there is none.
+result proves a fault, but correct results do not prove that there is none. A `Layout` has the host's settings and
+meshes, and in `facts` a snapshot of the kernel's network state.
 """
 
 from __future__ import annotations
@@ -69,31 +70,43 @@ def _member_networks(mesh: MeshOnHost) -> list[Network]:
 
 
 def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
-    facts = layout.facts
-    for own in (_LOOPBACK, *facts.mesh_addresses):
+    for own in (_LOOPBACK, *layout.facts.mesh_addresses):
         yield ExpectedRoute(f"this host's own address {own}", Packet(own, _DNS_PORT), Goal.THIS_HOST)
     for mesh in layout.meshes:
-        for network in _member_networks(mesh):
-            for address in _samples(network, facts):
-                yield ExpectedRoute(f"members, such as {address},", Packet(address, SAMPLE_PORT), Goal.MESH, network)
-        for network in mesh.shared[:MAX_NETWORKS]:
-            for address in (each for each in _samples(network, facts) if each not in facts.servers):
+        yield from _into_mesh(mesh, layout.facts)
+    yield from _to_exit_node(layout)
+
+
+def _into_mesh(mesh: MeshOnHost, facts: HostFacts) -> Iterator[ExpectedRoute]:
+    for network in _member_networks(mesh):
+        for address in _samples(network, facts):
+            yield ExpectedRoute(f"members, such as {address},", Packet(address, SAMPLE_PORT), Goal.MESH, network)
+    for network in mesh.shared[:MAX_NETWORKS]:
+        for address in _samples(network, facts):
+            if address not in facts.servers:  # The host's own gateways and DNS servers are never routed into a mesh.
                 packet = Packet(address, SAMPLE_PORT)
                 yield ExpectedRoute(f"the shared subnet {network}", packet, Goal.SHARED_SUBNET, network)
+
+
+def _to_exit_node(layout: Layout) -> Iterator[ExpectedRoute]:
+    """Skips the networks that bypass the exit node, either entirely (`exit_exempt`) or for DNS (`direct_dns`)."""
     for address in _INTERNET_SAMPLES:
         if address.version in layout.exit_families and not any(address in each for each in layout.exit_exempt):
             yield ExpectedRoute(f"the internet over IPv{address.version}", Packet(address, SAMPLE_PORT), Goal.EXIT)
-    if layout.sends_dns_to_exit and not layout.settings.exit.or_direct:
-        for server in facts.resolvers:
-            is_on_link_only = server.version == 6 and server.is_link_local
-            if not (is_on_link_only or server.is_loopback or any(server in each for each in layout.direct_dns)):
+    may_bypass_dead_exit = layout.settings.exit.or_direct
+    if layout.sends_dns_to_exit and not may_bypass_dead_exit:
+        for server in layout.facts.resolvers:
+            is_unroutable = server.is_loopback or (server.version == 6 and server.is_link_local)
+            if not is_unroutable and not any(server in each for each in layout.direct_dns):
                 yield ExpectedRoute(f"the DNS server {server}", Packet(server, _DNS_PORT), Goal.EXIT)
 
 
 def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:
+    """One address of the network, and one of each smaller prefix in it that a foreign rule or route names."""
     routes = (route.prefix for route in facts.routes if not route.is_own and route.kind != "local")
     rules = (rule.destination for each in facts.foreign_rules.values() for rule in each.listed if rule.destination)
-    inner = (each for each in (*rules, *routes) if each.prefixlen > network.prefixlen and each[0] in network)
+    smaller = (prefix for prefix in (*rules, *routes) if prefix.prefixlen > network.prefixlen)
+    inner = (prefix for prefix in smaller if prefix.network_address in network)
     return map(sample_of, (network, *islice(inner, MAX_SAMPLES - 1)))
 
 

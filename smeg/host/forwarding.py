@@ -6,12 +6,12 @@ router or exit node, replies arrive on other interfaces, so forwarding is enable
 nftables (`packet_path.py`) forwards only mesh traffic from those interfaces. The global setting is left alone
 wherever possible, so that a tool such as Docker that enables it later gets what it expects.
 
-Source: the kernel's Documentation/networking/ip-sysctl.rst.
+A `Layout` classifies the host's networks and interfaces. Source: the kernel's Documentation/networking/ip-sysctl.rst.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
@@ -19,11 +19,11 @@ from smeg.host.layout import GLOBAL_FORWARDING, Layout
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
+from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.exit_choice import DNS_PORT
 
 _ON = "1"
-_STRICT = 1
-_LOOSE = "2"
+_RP_FILTER_STRICT, _RP_FILTER_LOOSE = 1, 2
 _ACCEPT_RA_AS_ROUTER = "2"
 
 
@@ -63,7 +63,8 @@ class ForwardingPlan(Struct, frozen=True):
         """Whether `smeg-cli share` or `exit offer` makes this host a router, as opposed to its configuration file."""
         layout = self.layout
         is_offered = layout.is_exit or any(each.version == family for each in layout.own_subnets)
-        return is_offered and self.is_filtered and any(family == 6 or mesh.address for mesh in layout.meshes)
+        meshes_with_family = [mesh for mesh in layout.meshes if family == 6 or mesh.address is not None]
+        return is_offered and self.is_filtered and bool(meshes_with_family)
 
     @property
     def _routes_by_config(self) -> bool:
@@ -73,7 +74,8 @@ class ForwardingPlan(Struct, frozen=True):
     def outer_links(self, family: int) -> list[HostLink]:
         """The interfaces outside the meshes on which replies to members can arrive."""
         links = self.layout.facts.links
-        return [each for each in links if family in (*each.default_routes, *(one.version for one in each.addresses))]
+        with_address = {link.name for link in links for address in link.addresses if address.version == family}
+        return [link for link in links if link.name in with_address or family in link.default_routes]
 
     def enabled_interfaces(self, family: int) -> list[str]:
         """The interfaces on which only smegmesh has turned on forwarding."""
@@ -91,14 +93,14 @@ class ForwardingPlan(Struct, frozen=True):
         return [name for name in not_ours if forwards(self._baseline, name, family)]
 
     def _enables_outer_links(self, family: int) -> bool:
-        if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
+        if self._baseline.get(GLOBAL_FORWARDING[family]) == _ON:
             return False
-        is_needed = self._routes_by_command(family) or self._devices_need_global(family)
-        return is_needed and self._baseline.get(GLOBAL_FORWARDING[family]) != _ON
-
-    def _devices_need_global(self, family: int) -> bool:
-        """Whether devices from `device add` need global IPv6 forwarding."""
-        return family == 6 and self._ipv6_is_global and self.is_filtered and bool(self.layout.devices)
+        if family == 4:
+            return self._routes_by_command(4)
+        if self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router:
+            return False
+        devices_need_global = self._ipv6_is_global and self.is_filtered and bool(self.layout.devices)
+        return self._routes_by_command(6) or devices_need_global
 
     @property
     def _ipv6_is_global(self) -> bool:
@@ -114,24 +116,23 @@ class ForwardingPlan(Struct, frozen=True):
         return is_needed and self.layout.settings.forwarding is Mode.HOST
 
     def sysctls(self) -> Sysctls:
-        wanted = dict([*self._rp_filter_sysctls(), *self._forwarding(4), *self._forwarding(6)])
+        wanted = dict([*self._rp_filter_sysctls(), *self._per_interface_sysctls(4), *self._ipv6_sysctls()])
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def persistent_sysctls(self) -> frozenset[str]:
         return frozenset(dict(self._global_ipv6_sysctls()) if self._is_ipv6_router else ())
 
-    def _forwarding(self, family: int) -> Iterator[tuple[str, str]]:
-        if family == 6:
-            if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
-                return
-            if self._is_ipv6_router or (self._enables_outer_links(6) and self._ipv6_is_global):
-                yield from self._global_ipv6_sysctls()
-                return
+    def _ipv6_sysctls(self) -> Iterable[tuple[str, str]]:
+        if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
+            return ()
+        needs_global = self._is_ipv6_router or (self._enables_outer_links(6) and self._ipv6_is_global)
+        return self._global_ipv6_sysctls() if needs_global else self._per_interface_sysctls(6)
+
+    def _per_interface_sysctls(self, family: int) -> Iterator[tuple[str, str]]:
         for mesh in self.layout.meshes:
             if self.between_members(mesh, family) or self.to_other_networks(mesh, family):
                 yield forwarding_sysctl(mesh.interface, family), _ON
-        for interface in self.enabled_interfaces(family):
-            yield forwarding_sysctl(interface, family), _ON
+        yield from ((forwarding_sysctl(name, family), _ON) for name in self.enabled_interfaces(family))
 
     def _global_ipv6_sysctls(self) -> Iterator[tuple[str, str]]:
         """Enable global forwarding. Set `accept_ra` to 2 first, or the host would lose its advertised default route."""
@@ -145,34 +146,44 @@ class ForwardingPlan(Struct, frozen=True):
             has_foreign_sources = mesh.shared or self.layout.has_kill_switch
             if mesh.address is not None and has_foreign_sources and self._is_strict(mesh.interface):
                 # WireGuard has checked the sender already.
-                yield f"ipv4/conf/{mesh.interface}/rp_filter", _LOOSE
-        needs_mark = self.layout.ipv4_uses_exit and self._baseline.get("ipv4/conf/all/src_valid_mark") != _ON
-        links = self.layout.facts.links if needs_mark else ()
-        for name in filter(self._is_strict, (link.name for link in links)):
+                yield f"ipv4/conf/{mesh.interface}/rp_filter", str(_RP_FILTER_LOOSE)
+        if self.layout.ipv4_uses_exit and self._baseline.get("ipv4/conf/all/src_valid_mark") != _ON:
             # The filter stays strict. With this it sees the mark of the packets that bypass the exit node.
-            yield f"ipv4/conf/{name}/src_valid_mark", _ON
+            strict = (link.name for link in self.layout.facts.links if self._is_strict(link.name))
+            yield from ((f"ipv4/conf/{name}/src_valid_mark", _ON) for name in strict)
 
     def _is_strict(self, interface: str) -> bool:
-        return max(int(self._baseline.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface)) == _STRICT
+        modes = (int(self._baseline.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface))
+        return max(modes) == _RP_FILTER_STRICT
 
     def openings(self) -> Iterator[Opening]:
+        return filter(None, (self._opening(mesh, family) for mesh in self.layout.meshes for family in (4, 6)))
+
+    def _opening(self, mesh: MeshOnHost, family: int) -> Opening | None:
         layout = self.layout
-        only_shares = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
-        for mesh, family in ((mesh, family) for mesh in layout.meshes for family in (4, 6)):
-            between, outward = self.between_members(mesh, family), self.to_other_networks(mesh, family)
-            # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
-            outward = outward or (between and bool(mesh.exit_devices) and family in layout.exit_families)
-            serves_dns = (layout.is_exit and outward) or (family == 6 and bool(mesh.devices) and self.is_filtered)
-            if between or outward or serves_dns:
-                own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.device_network)
-                routed = (each for each in (*own, *mesh.bridged, *mesh.shared) if each is not None)
-                yield Opening(
-                    mesh.interface,
-                    family,
-                    between_members=between,
-                    beyond=outward,
-                    behind=tuple(each for each in layout.initiating_subnets if outward and each.version == family),
-                    routed=tuple(each for each in routed if each.version == family),
-                    dns_port=DNS_PORT if serves_dns else 0,
-                    untracked=tuple(each for each in layout.routed_subnets if each.version == family and only_shares),
-                )
+        between = self.between_members(mesh, family)
+        # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
+        devices_use_exit = between and bool(mesh.exit_devices) and family in layout.exit_families
+        outward = self.to_other_networks(mesh, family) or devices_use_exit
+        devices_need_dns = family == 6 and bool(mesh.devices) and self.is_filtered
+        serves_dns = devices_need_dns or (layout.is_exit and outward)
+        if not (between or outward or serves_dns):
+            return None
+        may_connect_to_members = layout.initiating_subnets if outward else []
+        # If replies come only from subnets, smegmesh's table filters them, and foreign firewalls need no conntrack.
+        routes_only_subnets = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
+        ipv4_network = mesh.address.network if mesh.address is not None else None
+        return Opening(
+            mesh.interface,
+            family,
+            between_members=between,
+            beyond=outward,
+            behind=_of_family(family, may_connect_to_members),
+            routed=_of_family(family, (mesh.overlay, ipv4_network, mesh.device_network, *mesh.bridged, *mesh.shared)),
+            dns_port=DNS_PORT if serves_dns else 0,
+            untracked=_of_family(family, layout.routed_subnets) if routes_only_subnets else (),
+        )
+
+
+def _of_family(family: int, networks: Iterable[Network | None]) -> tuple[Network, ...]:
+    return tuple(each for each in networks if each is not None and each.version == family)

@@ -6,16 +6,16 @@ expected, and stays until the kernel's table is empty.
 | Priority | Packets | Action | Why |
 |---|---|---|---|
 | 21245 | from outside the meshes | go to the end | Traffic unrelated to the meshes is unaffected. |
-| 21246 | from this node's mesh address | `own_table` | They may need another bridge than forwarded packets. |
-| 21247 | unmarked | `OVERLAY_TABLE` | It has the meshes' prefixes if the host is in a subnet that it advertises. |
+| 21246 | from a mesh address of this node | `own_table` | Own packets may use a different bridge than forwarded ones. |
+| 21247 | unmarked | `OVERLAY_TABLE` | It has the mesh routes while they must not be in the main table. |
 | 21248 | all | main table, no default route | The host's routes come before those of the meshes. |
 | 21249 | gossip | main table | Nodes find each other outside the meshes. |
-| 21250 | unmarked | `UNMARKED_TABLE`, no default route | The next rule then skips only default routes. |
+| 21250 | unmarked | `UNMARKED_TABLE`, no default route | Advertised subnets still reach other members' subnets. |
 | 21251 | from a subnet that this node advertises | go to the end | That subnet's traffic uses no exit node. |
 | 21252 | unmarked | `UNMARKED_TABLE` | It has the default routes, and other members' subnets. |
 
-WireGuard's own packets are marked, so a tunnel never carries itself. A strict `rp_filter` can drop replies that arrive
-through an exit node: Linux 7.3 was seen to ignore "no default route" in the lookups of that filter.
+WireGuard's own packets are marked, so a tunnel never carries itself. These rules have a known limit: Linux 7.3 was seen
+to ignore "no default route" in the lookups of a strict `rp_filter`, which can then drop replies from an exit node.
 
 If a packet has a source address of this host outside the meshes, or if the host forwards it for a network with public
 addresses, a `goto` skips all of these rules.
@@ -60,7 +60,10 @@ def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
     expects_routes = layout.has_kill_switch or any(network.version == 6 for network in layout.remote_subnets)
     if expects_routes or layout.facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:
         yield TO_OVERLAY_TABLE
-        yield from _unmarked_table_rules(gossip_ports, layout.facts.outside_ipv6, layout.settings.routes.behind)
+        yield RoutingRule(HOST_ROUTES_RULE, MAIN_TABLE, suppress=0)
+        yield from _gossip_rules(gossip_ports)
+        yield RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True)
+        yield from _skipping_rules(layout.facts.outside_ipv6, advertised=layout.settings.routes.behind)
 
 
 def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
@@ -72,37 +75,31 @@ def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
             yield RoutingRule(OWN_ADDRESS_RULE, own_table(index), source=f"{address}/128")
 
 
-def _unmarked_table_rules(
-    gossip_ports: Iterable[int], outside: Iterable[IPv6Interface], advertised: Iterable[IPv6Network]
-) -> set[RoutingRule]:
-    """The rules that lead to `UNMARKED_TABLE`, and those that skip it. `outside` are the host's addresses outside the
-    meshes, `advertised` the subnets that this host advertises to members.
-
-    Gossip connections do not go through the meshes. The rules recognise them by their traffic class and by their port,
-    because ZeroMQ cannot mark them."""
-    rules = {
-        RoutingRule(HOST_ROUTES_RULE, MAIN_TABLE, suppress=0),
-        RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
-        RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
-    }
-    for port in gossip_ports:
-        rules.add(RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, source_port=port))
-        # Otherwise this host would not reach the web servers in shared subnets.
-        if port not in WEB_PORTS:
-            rules.add(RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, destination_port=port))
-    prefixes = tuple(advertised)
-    sources = {_source_prefix(address, prefixes) for address in outside}
-    routed = {source for source in sources if any(source.subnet_of(prefix) for prefix in prefixes)}
-    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _aggregate(sources - routed)}
-    # Members accept packets from these addresses, and may have sent the request through a mesh. So only default routes,
-    # such as that of an exit, are skipped.
-    skipping |= {RoutingRule(ADVERTISED_RULE, source=source, goto=END_RULE) for source in _aggregate(routed)}
-    if routed:
-        rules.add(RoutingRule(NON_DEFAULT_RULE, UNMARKED_TABLE, suppress=0, unmarked=True))
-    return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
+def _gossip_rules(ports: Iterable[int]) -> Iterator[RoutingRule]:
+    """Gossip is recognised by its traffic class and by its port, because ZeroMQ cannot mark its connections."""
+    yield RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2)
+    for port in ports:
+        yield RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, source_port=port)
+        if port not in WEB_PORTS:  # Otherwise this host would not reach the web servers in shared subnets.
+            yield RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, destination_port=port)
 
 
-def _source_prefix(address: IPv6Interface, advertised: tuple[IPv6Network, ...]) -> IPv6Network:
+def _skipping_rules(outside: Iterable[IPv6Interface], advertised: Collection[IPv6Network]) -> Iterator[RoutingRule]:
+    """The rules that skip the others for packets from the host's addresses `outside` the meshes."""
+    sources = {_source_prefix(address, advertised) for address in outside}
+    advertised_sources = {source for source in sources if any(map(source.subnet_of, advertised))}
+    for source in _aggregate(sources - advertised_sources):
+        yield RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE)
+    if advertised_sources:
+        # Members accept packets from these addresses, and may have sent the request through a mesh. So only default
+        # routes, such as that of an exit node, are skipped.
+        yield RoutingRule(NON_DEFAULT_RULE, UNMARKED_TABLE, suppress=0, unmarked=True)
+        yield from (RoutingRule(ADVERTISED_RULE, source=each, goto=END_RULE) for each in _aggregate(advertised_sources))
+    if sources:
+        yield RoutingRule(END_RULE)
+
+
+def _source_prefix(address: IPv6Interface, advertised: Collection[IPv6Network]) -> IPv6Network:
     """The source prefix of traffic unrelated to the meshes: the whole network of `address` if it is public and not
     partly advertised, and otherwise only the address.
 

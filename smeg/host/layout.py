@@ -57,13 +57,13 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def exit_exempt(self) -> list[Network]:
-        """The local destinations, which bypass the exit node. A public network counts only if this host is its router.
-        Otherwise a hostile router could declare any part of the internet to be local."""
-        containers = _networks(link for link in self.facts.links if link.is_for_containers)
-        is_router = self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1"
-        lans = _networks(link for link in self.facts.links if is_router and self.is_gateway_for(link))
-        ipv6_lans = (each for each in lans if each.version == 6 and each.prefixlen >= 64)
-        return [*self.exit_sources, *containers, *ipv6_lans]
+        """The local destinations, which bypass the exit node. A public LAN counts only if it is at most an IPv6 /64 and
+        this host is its router. Otherwise a hostile router could declare any part of the internet to be local."""
+        exempt = [*self.exit_sources, *_networks(link for link in self.facts.links if link.is_for_containers)]
+        if self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1":
+            lans = _networks(filter(self.is_gateway_for, self.facts.links))
+            exempt += (each for each in lans if each.version == 6 and each.prefixlen >= 64)
+        return exempt
 
     def is_gateway_for(self, link: HostLink) -> bool:
         """Whether this host is the internet gateway of the machines on this link."""
@@ -84,7 +84,8 @@ class Layout(Struct, frozen=True, dict=True):
 
     @property
     def advertises_default(self) -> bool:
-        return DEFAULT in self.settings.routes.behind  # The prefixes that this node originates.
+        """Whether `::/0` is among the prefixes `behind` this node, which are those that it advertises."""
+        return DEFAULT in self.settings.routes.behind
 
     @cached_property
     def own_subnets(self) -> list[Network]:
@@ -120,10 +121,10 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def denied_to_exit_users(self) -> list[Network]:
-        """The networks that this exit node's users may not reach. Adjacent public networks count as internet, except
-        for a home LAN's IPv6 prefix, which relies on its router's firewall."""
-        homes = (link for link in self.facts.links if 6 not in link.default_routes or _has_private_ipv4(link))
-        return [*NOT_INTERNET, *(each for each in _networks(homes) if each.version == 6)]
+        """The networks that this exit node's users may not reach: private ones, and the IPv6 prefixes of LANs, whose
+        hosts rely on their router's firewall. The prefix of an uplink without private IPv4 counts as internet."""
+        lans = (link for link in self.facts.links if 6 not in link.default_routes or _has_private_ipv4(link))
+        return [*NOT_INTERNET, *(each for each in _networks(lans) if each.version == 6)]
 
     def mapped_subnets(self) -> Iterator[tuple[MeshOnHost, Share, IPv4Network]]:
         """Each shared subnet of this host that has a mapped subnet (1:1 NAT), with the mesh and the mapped prefix."""
@@ -164,6 +165,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def exit_devices(self) -> list[Network]:
+        """The devices that send their internet traffic through this host."""
         return [address for mesh in self.meshes for address in mesh.exit_devices]
 
     @cached_property
@@ -181,7 +183,7 @@ class Layout(Struct, frozen=True, dict=True):
         return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The elements of the nftables address sets, by their released names, which `packet_path.py` explains."""
+        """The elements of the nftables address sets, by set name. `foreign_devices` use this host as their backup."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {
@@ -220,7 +222,7 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
             result.append(_without_ipv4(mesh))
         else:
             if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
-                # Only the devices' separate network clashes. Keep the devices that are inside the mesh's own network.
+                # Only the devices' separate network clashes. Keep those in the top quarter of the mesh's own network.
                 mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
             taken.append(network)
             result.append(mesh)

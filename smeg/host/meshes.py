@@ -1,9 +1,12 @@
-"""Collects the other actors' messages into the inputs from which `plan.py` computes the host's desired state."""
+"""Collects the other actors' messages into the inputs from which `plan.py` computes the host's desired state.
+
+`FactsChanged` brings a mesh's members and their annexes, the signed documents that a node publishes beside its record.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection
-from ipaddress import IPv6Network, ip_address
+from ipaddress import ip_address
 from itertools import islice
 
 from msgspec import Struct, field
@@ -47,6 +50,14 @@ class _Mesh(Struct):
     name: str = ""
     """Empty until the mesh has started."""
     annexes: Annexes = field(default_factory=dict)
+
+    def has_legacy_exit(self) -> bool:
+        """Whether devices use an exit node that is too old to route their IPv4 addresses."""
+        protocols = (self.members[key].record.protocol for key in self.exits if key in self.members)
+        return bool(self.on_host.exit_devices) and any(each < Since.DEVICE_NUMBERS for each in protocols)
+
+    def update_devices(self) -> None:
+        self.on_host = with_devices(_with_device_networks(self.on_host, self.devices, self.routes), self.devices)
 
 
 class HostMeshes:
@@ -108,40 +119,41 @@ class HostMeshes:
                 self.interfaces |= {message.interface, message.former_interface} - {""}
             case m.RoutesChanged():
                 mesh.routes = message
-                mesh.on_host = _with_device_networks(_with_routes(mesh.on_host, message), mesh.devices, message)
+                mesh.on_host = _with_routes(mesh.on_host, message)
+                mesh.update_devices()
                 mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
             case m.DevicesServed():
                 mesh.devices = message.clients
                 # The devices that their other (primary or backup) peer serves now.
                 standby = (host_prefix(overlay_address(message.mesh, key)) for key in message.standby)
                 mesh.on_host = replace(mesh.on_host, standby=frozenset(standby))
-                mesh.on_host = _with_device_networks(mesh.on_host, mesh.devices, mesh.routes)
+                mesh.update_devices()
             case m.ForwardingNeeded():
                 forwards, bridges = message.between_members, message.bridges
                 mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
-        if isinstance(message, m.RoutesChanged | m.DevicesServed) and (mesh.devices or mesh.on_host.devices):
-            mesh.on_host = with_devices(mesh.on_host, mesh.devices)
 
     def _update_kill_switch(self) -> None:
-        is_wanted = self.has_kill_switch or self.settings.exit.use is True or self._has_exit()
-        self.has_kill_switch = self.settings.routes.uses_exit and (is_wanted or self._knows_withheld_exit())
+        """The kill switch latches: once on, it stays on for as long as the settings allow an exit node."""
+        if not self.settings.routes.uses_exit:
+            self.has_kill_switch = False
+        elif not self.has_kill_switch:
+            self.has_kill_switch = self.settings.exit.use is True or self._has_exit() or self._knows_withheld_exit()
         meshes = self._meshes.values()
         names = (mesh.members[key].record.name for mesh in meshes for key in mesh.exits if key in mesh.members)
         self.last_exit = min(names, default=self.last_exit) if self.has_kill_switch else ""
 
     def on_host(self) -> tuple[MeshOnHost, ...]:
         """The meshes that have an interface."""
-        found = (_with_legacy_exit_flag(mesh) for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
+        ready = (mesh for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
+        found = (replace(mesh.on_host, has_legacy_exit=mesh.has_legacy_exit()) for mesh in ready)
         return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
 
     def tunnel_packets(self) -> TunnelPackets:
         """Sample WireGuard packets to the exit nodes in use and to each mesh's first peers (possibly this node)."""
-        records = (
-            mesh.members[key].record
-            for mesh in self._meshes.values()
-            for key in (*mesh.exits[:MAX_CHECKED_PEERS], *islice(mesh.members.rings.peers, MAX_CHECKED_PEERS))
-            if key in mesh.members
-        )
+        records = []
+        for mesh in self._meshes.values():
+            keys = (*mesh.exits[:MAX_CHECKED_PEERS], *islice(mesh.members.rings.peers, MAX_CHECKED_PEERS))
+            records += [mesh.members[key].record for key in keys if key in mesh.members]
         return {record.name: _packets_to(record.wireguard) for record in records if record.wireguard}
 
     def has_inputs_for(self, interfaces: Collection[str]) -> bool:
@@ -150,7 +162,7 @@ class HostMeshes:
         return set(interfaces) <= self.interfaces - incomplete
 
     def awaits_exit(self) -> bool:
-        """Whether the kill switch is on, but one of its IP versions has no exit node yet."""
+        """Whether the kill switch is on without an exit node: one for IPv4 after `exit use`, or else one for IPv6."""
         if self.has_kill_switch and self.settings.exit.use:
             return not any(mesh.on_host.has_ipv4_exit for mesh in self._meshes.values())
         return self.has_kill_switch and not self._has_exit()
@@ -184,35 +196,27 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
         return []  # An endpoint is a host name, whose address is unknown here.
 
 
-def _with_legacy_exit_flag(mesh: _Mesh) -> MeshOnHost:
-    """Set `has_legacy_exit` if an exit node in use is too old to route the IPv4 addresses of devices."""
-    exits = (mesh.members[key] for key in mesh.exits if key in mesh.members)
-    if mesh.on_host.exit_devices and any(each.record.protocol < Since.DEVICE_NUMBERS for each in exits):
-        return replace(mesh.on_host, has_legacy_exit=True)
-    return mesh.on_host
-
-
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     subnets = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
     fallback_dns = host_prefix(ANY_DNS_SERVER[1])
-    bridged = {_mesh_prefix_of(route.prefix) for route in routing.routes if route.overlay} - {mesh.overlay}
+    parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)
+    bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     return replace(
         mesh,
         address=routing.address,
         has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in routing.ipv4),
-        shared=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # `beyond`: the shared IPv4 subnets.
+        shared=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # Other members' IPv4 and IPv6 subnets.
         has_dns_fallback=fallback_dns in subnets,
         bridged=tuple(sorted(bridged)),
-        shares=routing.shares,
-        forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),
+        shares=routing.shares,  # This host's own IPv4 subnets.
+        forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),  # What it may not advertise in this mesh.
     )
 
 
 def _with_device_networks(mesh: MeshOnHost, devices: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
-    """Set the IPv4 networks of the devices (plain WireGuard clients, such as phones)."""
     if not devices:
         return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
-    has_legacy_config = any(device.details is None for device in devices)
+    has_legacy_config = any(device.details is None for device in devices)  # From `export --static`.
     if has_legacy_config or mesh.address is None:
         mesh = replace(mesh, device_network=ipv4.exported_device_network(mesh.id))
     else:
@@ -221,7 +225,3 @@ def _with_device_networks(mesh: MeshOnHost, devices: Collection[Device], routing
         return mesh
     routed_devices = map(ipv4.unmapped, sorted(routing.device_ipv4.values()))
     return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.legacy_ipv4)
-
-
-def _mesh_prefix_of(part: IPv6Network) -> IPv6Network:
-    return part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen))

@@ -2,6 +2,7 @@
 
 Only a wrong lookup result is a problem. A rule is blamed only if it matches the packet and yields that result.
 `HostFacts` is a snapshot of the kernel's links, routes and policy routing rules; *foreign* means not smegmesh's.
+A `Layout` adds the host's settings and meshes. `SINK_INTERFACE` is the dummy interface of the kill switch.
 """
 
 from __future__ import annotations
@@ -45,6 +46,16 @@ class _Culprit(Struct, frozen=True):
     rule: ForeignRule
     route: ListedRoute | None
     """None if the rule itself refuses the packet."""
+
+    @property
+    def is_main_rule(self) -> bool:
+        return self.rule.table == MAIN_TABLE and self.rule.is_catch_all
+
+    @property
+    def is_normal_default_route(self) -> bool:
+        """Whether it is only the host's normal default route, whose removal would fix nothing."""
+        is_default = self.route is not None and self.route.kind == "unicast" and self.route.prefix.prefixlen == 0
+        return is_default and self.is_main_rule
 
 
 def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) -> list[Problem]:
@@ -124,7 +135,7 @@ def _source_problems(layout: Layout, working: Collection[ExpectedRoute], look_up
     for expected in islice(at_risk, MAX_BY_SOURCE):
         routed = look_up(expected.packet)
         culprit = None if _is_as_expected(expected, routed, facts) else _find_culprit(expected.packet, routed, facts)
-        if culprit is not None and not _is_default_route(culprit):
+        if culprit is not None and not culprit.is_normal_default_route:
             by_culprit.setdefault((culprit, _describe_result(routed)), []).append(expected)
     return (_source_problem(culprit, result, samples) for (culprit, result), samples in by_culprit.items())
 
@@ -136,7 +147,8 @@ def _matches_other_rules(packet: Packet, facts: HostFacts) -> bool:
 
 def _source_problem(culprit: _Culprit, result: str, samples: Sequence[ExpectedRoute]) -> Problem:
     rule, route, packet = culprit.rule, culprit.route, samples[0].packet
-    sender = rule.source if rule.source and not rule.is_inverted else packet.iif or packet.source
+    matched_source = None if rule.is_inverted else rule.source
+    sender = matched_source or packet.iif or packet.source
     subjects = {each.network: each.subject for each in samples}
     symptom = f"packets from {sender} for {' and for '.join(islice(subjects.values(), _MAX_SUBJECTS))} {result}"
     is_refused = route is None or route.kind != "unicast"
@@ -165,7 +177,7 @@ def _has_own_route(expected: ExpectedRoute, facts: HostFacts) -> bool:
     if expected.goal is Goal.THIS_HOST:
         return any(route.kind == "local" for route in routes)
     own = (route for route in routes if route.is_own and route.kind == "unicast")
-    return any(expected.goal is Goal.EXIT or route.prefix.prefixlen for route in own)
+    return any(expected.goal is Goal.EXIT or route.prefix.prefixlen > 0 for route in own)
 
 
 def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | None, facts: HostFacts) -> bool:
@@ -179,7 +191,8 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
     """A peer may have addresses only in a family that this host lacks, so a missing route to one peer is no fault."""
     lookups = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
     remote = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
-    reachable = {name for name, found in remote.items() if any(_leaves_host(each, facts) for each in found.values())}
+    dead_ends = ("", SINK_INTERFACE, *facts.mesh_indexes)
+    reachable = {name for name in remote if any(each.interface not in dead_ends for each in remote[name].values())}
     blocked = {name: found for name, found in remote.items() if name not in reachable}
     for name, found in blocked.items():
         for packet, routed in found.items():
@@ -189,10 +202,6 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
     has_uplink = any(route.is_default_like and route.kind == "unicast" and not route.is_own for route in facts.routes)
     if blocked and not reachable and not has_uplink:
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
-
-
-def _leaves_host(routed: RouteLookup, facts: HostFacts) -> bool:
-    return routed.interface not in ("", SINK_INTERFACE, *facts.mesh_indexes)
 
 
 def _describe_result(routed: RouteLookup) -> str:
@@ -213,18 +222,19 @@ def _find_culprit(packet: Packet, routed: RouteLookup, facts: HostFacts) -> _Cul
         route = max(routes, key=lambda each: (each.prefix.prefixlen, -each.metric), default=None)
         if route is None or route.is_own or route.kind != routed.kind:
             continue
-        if route.kind != "unicast" or (route.table == routed.table and route.prefix.prefixlen > rule.suppress):
+        is_suppressed = route.prefix.prefixlen <= rule.suppress
+        if route.kind != "unicast" or (route.table == routed.table and not is_suppressed):
             return _Culprit(rule, route)
     return None
 
 
 def _blame(kind: ProblemKind, symptom: str, packet: Packet, culprit: _Culprit | None) -> Problem:
     ip = f"ip -{packet.destination.version}"
-    if culprit is None or _is_default_route(culprit):
+    if culprit is None or culprit.is_normal_default_route:
         return kind.problem(symptom, "unknown", ip=ip)
     rule, route = culprit.rule, culprit.route
     # Blame the rule if it refuses the packet, or diverts it to a default route. Otherwise blame the route.
-    if route is None or (route.is_default_like and not (route.table == MAIN_TABLE and rule.is_catch_all)):
+    if route is None or (route.is_default_like and not culprit.is_main_rule):
         sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""
         to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""
         command = f"{ip} rule delete priority {rule.priority} {sender}{to}{_action(rule)}"
@@ -241,10 +251,3 @@ def _describe(rule: ForeignRule) -> str:
 
 def _action(rule: ForeignRule) -> str:
     return rule.refusal or f"table {rule.table}"
-
-
-def _is_default_route(culprit: _Culprit) -> bool:
-    """Whether the culprit is only the host's normal default route, whose removal would fix nothing."""
-    route = culprit.route
-    is_default = route is not None and route.kind == "unicast" and not route.prefix.prefixlen
-    return is_default and culprit.rule.table == MAIN_TABLE and culprit.rule.is_catch_all

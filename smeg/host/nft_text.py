@@ -25,6 +25,8 @@ RECENT_SECONDS, MAX_RECENT = 3600, 2048
 """The lifetime of an address in a set that packets update, and the size of such a set."""
 Chains = Iterator[tuple[str, str, list[str]]]
 """The name, the hook and the rules of each chain."""
+NO_HOOK = ""
+"""The hook of a regular chain, which is only a jump target."""
 
 
 def table_name(interface: str) -> str:
@@ -57,15 +59,16 @@ def table_body(wanted: Filter) -> str:
 
 
 def changed_elements(table: str, before: Filter, after: Filter) -> str:
-    """An `nft` script that updates set elements in place. If it is empty, the caller has to load the whole table."""
+    """An `nft` script that updates set elements in place. It is empty if that cannot help, because the chains differ
+    or the elements do not. The chains name every set, so equal chains imply equal set names."""
     if before.chains != after.chains:
         return ""
-    return "".join(
-        f"{verb} element inet {table} {name} {{ {', '.join(sorted(changed))} }}\n"
-        for name, elements in after.sets.items()
-        for verb, changed in (("delete", before.sets[name] - elements), ("add", elements - before.sets[name]))
-        if changed
-    )
+    script = ""
+    for name, elements in after.sets.items():
+        for verb, changed in (("delete", before.sets[name] - elements), ("add", elements - before.sets[name])):
+            if changed:
+                script += f"{verb} element inet {table} {name} {{ {', '.join(sorted(changed))} }}\n"
+    return script
 
 
 def _large_set(name: str, elements: Collection[str]) -> str:
@@ -86,8 +89,8 @@ class DualStackTable:
     """Renders a table from rule templates that are written once for IPv4 and IPv6.
 
     A template names a set of `networks` as in `daddr @near`, or of `interfaces` as in `iifname @inside`, and expands to
-    one rule for each IP version. Rules that cannot match, and chains without rules, are omitted. Named counters and
-    dynamic sets (`update @answered4`) are declared automatically."""
+    one rule for each IP version, or for one version if it begins with `only(version)`. Rules that cannot match, and
+    chains without rules, are omitted. Named counters and dynamic sets (`update @answered4`) are declared implicitly."""
 
     def __init__(
         self, networks: Mapping[str, Collection[Network]], interfaces: Mapping[str, Mapping[int, Collection[str]]]
@@ -95,23 +98,19 @@ class DualStackTable:
         self._networks = networks
         self._interfaces = interfaces
         self._sets: dict[str, str] = {}
-        self._dynamic: dict[str, str] = {}  # The IP version of each dynamic set.
-        self._counters: list[str] = []
         self._chains: list[str] = []
 
     def add_chain(self, name: str, hook: str, rules: Iterable[str]) -> None:
-        """With an empty `hook`, this is a regular chain: a jump target only."""
         if expanded := [each for rule in rules if rule for each in self._for_each_family(rule)]:
-            self._chains.append(base_chain(name, hook, expanded) if hook else chain(name, expanded))
-        for rule in expanded:
-            self._dynamic.update(_UPDATED_SET.findall(rule))
-            self._counters += _COUNTER.findall(rule)
+            self._chains.append(chain(name, expanded) if hook == NO_HOOK else base_chain(name, hook, expanded))
 
     def text(self) -> str:
-        counters = (f"  counter {name} {{ }}\n" for name in dict.fromkeys(self._counters))
+        chains = "".join(self._chains)
+        counters = (f"  counter {name} {{ }}\n" for name in dict.fromkeys(_COUNTER.findall(chains)))
         limits = f"size {MAX_RECENT}; flags dynamic, timeout; timeout {RECENT_SECONDS}s;"
-        dynamic = (f"  set {name} {{ type ipv{family}_addr; {limits} }}\n" for name, family in self._dynamic.items())
-        return "".join([*self._sets.values(), *dynamic, *counters, *self._chains])
+        updated = dict.fromkeys(_UPDATED_SET.findall(chains))
+        dynamic = (f"  set {name} {{ type ipv{family}_addr; {limits} }}\n" for name, family in updated)
+        return "".join([*self._sets.values(), *dynamic, *counters, chains])
 
     def _for_each_family(self, rule: str) -> Iterator[str]:
         references = _SET_REFERENCE.findall(rule)
@@ -120,7 +119,8 @@ class DualStackTable:
             return
         limited_to = [each for each in FAMILIES if rule.startswith(only(each))]
         for family in limited_to or FAMILIES:
-            if all(negated or self._elements(name, family) for _, negated, name in references):
+            can_match = all(self._elements(name, family) for _, negated, name in references if not negated)
+            if can_match:
                 yield self._for_family(rule.removeprefix(f"{only(family)} "), family)
 
     def _for_family(self, rule: str, family: int) -> str:

@@ -23,26 +23,19 @@ from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER
 from smeg.model.routes.load_balancing import DEFAULT
+from smeg.problems import host as kinds
 from smeg.problems.exits import RESOLVER_LINK_LOCAL
-from smeg.problems.host import (
-    HOST_NOT_SET_UP,
-    KILL_SWITCH_INACTIVE,
-    KILL_SWITCH_NOT_REMOVED,
-    MESH_ADDRESSES_EXPOSED,
-    NAT_NOT_LOADED,
-    NO_FORWARDING,
-    TABLES_NOT_OWNED,
-)
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE
 from smeg.problems.nftables import nft_remedy
 
-_RESOLVED_STUB = IPv4Address("127.0.0.53")
-"""The stub resolver of systemd-resolved."""
+_SYSTEMD_RESOLVED_STUB = IPv4Address("127.0.0.53")
+OfferResults = tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]
+"""The report on the checked offers of one mesh, and the problem of each offer that has failed."""
 
 
 class ApplyResult(Struct, frozen=True):
-    """The errors of applying a plan. Each is empty if that part has worked."""
+    """The errors of applying a plan, each empty if that part has worked, and the resulting sysctls."""
 
     table_error: str = ""
     kill_switch_remains: bool = False
@@ -53,7 +46,6 @@ class ApplyResult(Struct, frozen=True):
     routing_problems: tuple[Problem, ...] = ()
     sysctl_problem: Problem | None = None
     sysctls: Sysctls = field(default_factory=dict)
-    """The values that the kernel has now."""
     blocked_openings: Mapping[Opening, Problem] = field(default_factory=dict)
     """The forwarded traffic that a foreign firewall still blocks."""
     firewall_failures: tuple[str, ...] = ()
@@ -84,7 +76,7 @@ class Outcome(Struct, frozen=True, dict=True):
         yield from self.exit_problems()
         yield from self._table_problems()
         yield from self._resolver_problems()
-        yield from self.plan.clashes.values()
+        yield from self.plan.clashes.values()  # The meshes whose IPv4 network overlaps one of the host.
         if applied.sysctl_problem is not None:
             yield applied.sysctl_problem
         for mesh in self.layout.meshes:
@@ -102,49 +94,48 @@ class Outcome(Struct, frozen=True, dict=True):
         """The problems that make `smeg-cli exit use` fail."""
         applied, error = self.applied, self.applied.table_error
         if applied.kill_switch_remains:
-            yield KILL_SWITCH_NOT_REMOVED.problem(f"the kill switch could not be removed: {error}", nft_remedy(error))
+            message = f"the kill switch could not be removed: {error}"
+            yield kinds.KILL_SWITCH_NOT_REMOVED.problem(message, nft_remedy(error))
         if self.layout.has_kill_switch and error:
             message = f"internet traffic can bypass the exit node, because nftables rejected a table: {error}"
-            yield KILL_SWITCH_INACTIVE.problem(message, nft_remedy(error))
+            yield kinds.KILL_SWITCH_INACTIVE.problem(message, nft_remedy(error))
         if problem := applied.boot_problem:
-            yield KILL_SWITCH_INACTIVE.caused_by(
-                problem, "the kill switch will not match the exit node setting after a reboot"
-            )
+            message = "the kill switch will not match the exit node setting after a reboot"
+            yield kinds.KILL_SWITCH_INACTIVE.caused_by(problem, message)
         for problem in applied.routing_problems:
-            yield HOST_NOT_SET_UP.caused_by(problem, "a route or an address is missing")
+            yield kinds.HOST_NOT_SET_UP.caused_by(problem, "a route or an address is missing")
 
     def _resolver_problems(self) -> Iterator[Problem]:
         layout = self.layout
-        servers = [each for each in layout.facts.resolvers if each != _RESOLVED_STUB]
+        servers = [each for each in layout.facts.resolvers if each != _SYSTEMD_RESOLVED_STUB]
         is_blocking = layout.sends_dns_to_exit and not layout.settings.exit.or_direct
         if is_blocking and servers and all(each.version == 6 and each.is_link_local for each in servers):
-            yield RESOLVER_LINK_LOCAL.problem(
-                f"queries for this host's DNS server {servers[0]} cannot go through the exit node"
-            )
+            message = f"queries for this host's DNS server {servers[0]} cannot go through the exit node"
+            yield RESOLVER_LINK_LOCAL.problem(message)
 
     def _table_problems(self) -> Iterator[Problem]:
         layout, error = self.layout, self.applied.table_error
         if error and self.plan.packet_path is not None:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
-            yield MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
+            yield kinds.MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.own_subnets or layout.device_networks):
             yield _nat_problem(error)
         if error := self.applied.owned_table_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
-            yield TABLES_NOT_OWNED.problem(message)
+            yield kinds.TABLES_NOT_OWNED.problem(message)
 
     def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
         outward = forwarding.to_other_networks(mesh, family)
         if not outward and not forwarding.between_members(mesh, family):
             return None
-        outer = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.enabled_interfaces(4)
-        interfaces = [mesh.interface, *outer] if outward else [mesh.interface]
+        outside = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.enabled_interfaces(4)
+        interfaces = [mesh.interface, *outside] if outward else [mesh.interface]
         if all(forwards(self.applied.sysctls, name, family) for name in interfaces):
             return None
         between = "its networks and the mesh" if outward else f"members that reach each other through {mesh.interface}"
         message = f"this host does not forward IPv{family} packets between {between}"
-        return NO_FORWARDING.problem(message, "ipv4" if family == 4 else DEFAULT_REMEDY)
+        return kinds.NO_FORWARDING.problem(message, "ipv4" if family == 4 else DEFAULT_REMEDY)
 
     @cached_property
     def for_devices(self) -> list[m.DeviceServices]:
@@ -166,13 +157,12 @@ class Outcome(Struct, frozen=True, dict=True):
     def denied_to_exit_users(self) -> m.DnsDeniedNetworks:
         layout = self.layout
         dns_aliases = (ip_network(str(each)) for each in ANY_DNS_SERVER)
-        local = (*layout.denied_to_exit_users, *layout.exit_exempt)
+        local = (*layout.denied_to_exit_users, *layout.exit_exempt)  # The private and the directly reached networks.
         return m.DnsDeniedNetworks((*local, *layout.remote_subnets, *layout.own_meshes, *dns_aliases))
 
     @cached_property
-    def offers(self) -> list[tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]]:
-        """For each mesh, the offers that were checked, and the problem of each that has failed."""
-        found: list[tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]] = []
+    def offers(self) -> list[OfferResults]:
+        found: list[OfferResults] = []
         for mesh in self.layout.meshes:
             results = dict(self._check_offers(mesh))
             failed = {network: problem for network, problem in results.items() if problem is not None}
@@ -187,19 +177,25 @@ class Outcome(Struct, frozen=True, dict=True):
         ipv6_problem = self._any_forwarding_problem(mesh, 6)
         ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._any_forwarding_problem(mesh, 4)
         for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets that this node originates.
-            yield network, (nat_problem if network in layout.own_subnets else None) or ipv6_problem
+            needs_table = network in layout.own_subnets
+            yield network, nat_problem if needs_table and error else ipv6_problem
         published = {share.network for share in mesh.shares}
         for share in layout.settings.shared.ipv4:
             if ipv4_problem is not None or share.network in published:
                 yield mapped(share.network), ipv4_problem
         if layout.is_exit:
-            has_ipv6 = layout.has_kill_switch or any(6 in link.default_routes for link in layout.facts.links)
-            dns_problem = None if mesh.answers_dns else self.dns_problem
-            problem = ipv4_problem or (ipv6_problem if has_ipv6 else None) or dns_problem
+            problem = ipv4_problem or self._exit_offer_problem(mesh)
             if problem is not None or (mesh.address is not None and mesh.answers_dns):
                 yield DEFAULT, problem
         elif layout.advertises_default:
             yield DEFAULT, ipv6_problem
+
+    def _exit_offer_problem(self, mesh: MeshOnHost) -> Problem | None:
+        # IPv6 is optional. A host with a kill switch has a default route for it, through the exit node that it uses.
+        has_ipv6 = self.layout.has_kill_switch or any(6 in link.default_routes for link in self.layout.facts.links)
+        if has_ipv6 and (problem := self._any_forwarding_problem(mesh, 6)):
+            return problem
+        return None if mesh.answers_dns else self.dns_problem
 
     def _any_forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         """Why forwarding fails. A firewall that smegmesh does not manage is ignored, as its rules may be misread."""
@@ -212,4 +208,4 @@ class Outcome(Struct, frozen=True, dict=True):
 
 def _nat_problem(error: str) -> Problem:
     message = "this host cannot set up NAT for members, because nftables rejected a table"
-    return NAT_NOT_LOADED.problem(f"{message}: {error}", nft_remedy(error))
+    return kinds.NAT_NOT_LOADED.problem(f"{message}: {error}", nft_remedy(error))

@@ -18,7 +18,10 @@
 | `@shared`; `@offered` | other members' subnets; the subnets for which this host is the subnet router |
 | `@invited`; `@translated` | those of `@offered` that may initiate connections; those reached with source NAT |
 | `@opened`; `@inside` | interfaces on which only smegmesh enabled forwarding; LANs whose gateway is this host |
-| `@devices`; `@foreign_devices` | plain WireGuard clients, such as phones; those that use this host as a backup exit |
+| `@devices`; `@exit_devices`; `@foreign_devices` | phones and the like; those with `--exit`; those served as backup |
+| `@not_internet`; `@closed_to_users` | special-purpose networks; those that this exit node's users may not reach |
+| `@direct_dns`; `@public_links` | DNS servers that bypass the exit node; connected public networks, which do not |
+| `@both_ways`; `@containers` | the subnets that this host shares in both directions; the bridges of containers |
 
 | Mark | On a packet | On a connection |
 |---|---|---|
@@ -39,7 +42,7 @@ from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
 from smeg.host.mapped_subnets import mapped_subnet_chains
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, DualStackTable, collapsed, only
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, Chains, DualStackTable, collapsed, only
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import SINK_INTERFACE
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER, CONTAINER_DNS, DNS_PORT, GOSSIP_DSCP
@@ -53,7 +56,7 @@ EXIT_CHAINS = (
     "exit_requests", "exit_arriving_queries", "exit_own_queries", "exit_arriving", "exit_own", "exit_serving",
     "exit_forwarded", "exit_refusing_own", "exit_refusing_forwarded", "exit_sources", KILL_SWITCH_CHAIN,
 )  # fmt: skip
-"""The chains that are needed only while this host uses an exit node. The other chains work without them."""
+"""The chains that only a user of an exit node needs. Without a daemon, `exit off` removes them by these names."""
 
 _EXIT = f"{EXIT_MARK:#x}"
 _DIRECT = f"{DIRECT_MARK:#x}"
@@ -65,6 +68,7 @@ _STAY_DIRECT = f"ct mark set {_DIRECT} {_GO_DIRECT}"
 _FROM_MESH, _TO_MESH = f"iifname {MESHES}", f"oifname {MESHES}"
 _FROM_OUTSIDE = f'iifname != {MESHES} iifname != "lo"'
 _REQUEST, _REPLY = "ct direction original", "ct direction reply"
+_REPLY_DIRECTLY = f"{_REPLY} ct mark {_DIRECT} {_GO_DIRECT}"
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _QUERY = f"{_TCP_OR_UDP} th dport 53"
 _FOR_CONTAINER_DNS = f"ip daddr {CONTAINER_DNS} {_QUERY}"
@@ -91,7 +95,7 @@ def packet_path(layout: Layout) -> str:
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
             table.add_chain(name, hook, rules)
-        elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node.
+        elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node, so IPv4 skips the chain.
             table.add_chain(name, hook, [f"{only(4)} accept", *rules])
     return table.text()
 
@@ -104,12 +108,10 @@ def _guard_addresses(layout: Layout) -> Chains:
         f"daddr @own {_FROM_OUTSIDE} saddr != @invited iifname != @containers drop",
         f"daddr @meshes {forged} drop",
         f"daddr @shared {forged} drop",
-        *(
-            f'{FAMILIES[address.version]} daddr {address} iifname "{mesh.interface}" drop'
-            for mesh in layout.meshes
-            for address in layout.addresses_hidden_from(mesh)
-        ),
     ]
+    for mesh in layout.meshes:
+        hidden = layout.addresses_hidden_from(mesh)
+        rules += (f'{FAMILIES[each.version]} daddr {each} iifname "{mesh.interface}" drop' for each in hidden)
     yield "guard", "filter hook prerouting priority raw", rules
     # Devices and the users of an exit can send packets to addresses that this host has in private networks.
     private = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {_REQUEST} fib daddr type local drop"
@@ -119,11 +121,9 @@ def _guard_addresses(layout: Layout) -> Chains:
 
 def _remember_requests(layout: Layout) -> Chains:
     """Mark each connection with the way its request came, through a mesh or directly, so that replies follow it."""
-    rules = [
-        f"saddr @shared {_FROM_MESH} {_REQUEST} ct mark set {_EXIT}",
-        f"saddr @shared {_FROM_OUTSIDE} {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
-    ]
-    yield "requests", "filter hook prerouting priority mangle + 1", rules
+    through_mesh = f"saddr @shared {_FROM_MESH} {_REQUEST} ct mark set {_EXIT}"
+    directly = f"saddr @shared {_FROM_OUTSIDE} {_REQUEST} ct mark 0 ct mark set {_DIRECT}"
+    yield "requests", "filter hook prerouting priority mangle + 1", [through_mesh, directly]
     # On an ephemeral port, only a SYN counts as an incoming request. Otherwise the next packet of an open download, or
     # a datagram forged by a neighbour, would count, and the rest of that connection would bypass the exit node.
     starts = (
@@ -196,13 +196,13 @@ def _redirect_containers(layout: Layout) -> Chains:
 def _mark_arriving(layout: Layout) -> Chains:
     """Mark arriving packets. An unmarked one uses the exit node, if any, and never a route to a shared IPv4 subnet."""
     rules = [
-        f"daddr @shared {_REPLY} ct mark {_DIRECT} {_GO_DIRECT}",
+        f"daddr @shared {_REPLY_DIRECTLY}",
         f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark set {_SHARED}",
         f"daddr @shared daddr != @local {_REQUEST} meta mark set {_SHARED}",
     ]
     yield "arriving", "filter hook prerouting priority dstnat + 30", rules
     rules = [
-        f"{_REPLY} ct mark {_DIRECT} {_GO_DIRECT}",
+        _REPLY_DIRECTLY,
         f"daddr @offered {_FROM_MESH} {_REQUEST} {_GO_DIRECT}",
         f"daddr @direct_dns {_FROM_OUTSIDE} {_QUERY} {_GO_DIRECT}",
         f"daddr @public_links {_FROM_MESH} {_REPLY} {_GO_DIRECT}",
@@ -212,15 +212,12 @@ def _mark_arriving(layout: Layout) -> Chains:
 
 
 def _mark_own(layout: Layout) -> Chains:
-    rules = [
-        f"daddr @shared {_REPLY} ct mark {_DIRECT} {_GO_DIRECT}",
-        f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}",
-    ]
-    yield "own", "route hook output priority mangle + 1", rules
+    reply_through_mesh = f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}"
+    yield "own", "route hook output priority mangle + 1", [f"daddr @shared {_REPLY_DIRECTLY}", reply_through_mesh]
     gossip = f"dscp {GOSSIP_DSCP} meta skuid {layout.facts.user}"
     rules = [
         'oifname "lo" accept',
-        f'{_REPLY} ct mark {_DIRECT} {_GO_DIRECT} comment "answers"',
+        f'{_REPLY_DIRECTLY} comment "answers"',
         f'meta mark {_DIRECT} {_STAY_DIRECT} comment "WireGuard, and the daemon"',
         "daddr @meshes accept",
         f"{_FOR_CONTAINER_DNS} {_GO_DIRECT}" if layout.settings.answers_containers else "",
@@ -237,7 +234,7 @@ def _mark_own(layout: Layout) -> Chains:
     ]
     yield "exit_own", "route hook output priority mangle", rules
     # Replies on connections that were accepted before this table was loaded, such as ssh sessions.
-    yield "exit_serving", "", [f"{_REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
+    yield "exit_serving", NO_HOOK, [f"{_REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
 
 
 def _filter_for_exit(layout: Layout) -> Chains:
@@ -286,11 +283,11 @@ def _filter(layout: Layout) -> Chains:
         *(rule for mesh in layout.meshes for rule in _reject_forbidden(mesh, layout)),
         "daddr @offered accept",
         # The kernel does not translate an invalid packet, so it would leave with the sender's own address.
-        *(["daddr != @closed_to_users ct state != invalid accept"] if layout.is_exit else []),
-        *([f"{only(6)} accept"] if layout.advertises_default and not layout.is_exit else []),
+        "daddr != @closed_to_users ct state != invalid accept" if layout.is_exit else "",
+        f"{only(6)} accept" if layout.advertises_default and not layout.is_exit else "",
         "reject",
     ]
-    yield "out_of_meshes", "", rules
+    yield "out_of_meshes", NO_HOOK, rules
     rules = [
         _CLAMP_MSS,
         f"{_REPLY} accept",
@@ -302,7 +299,7 @@ def _filter(layout: Layout) -> Chains:
     if layout.is_exit:
         # The users of an exit node accept packets with any source address from it.
         rules += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {_REQUEST} drop"]
-    yield "into_meshes", "", rules
+    yield "into_meshes", NO_HOOK, rules
 
 
 def _reject_unroutable(layout: Layout) -> Iterator[str]:
@@ -357,7 +354,7 @@ def _translate_sources(layout: Layout) -> Chains:
 def _skip_device_nat(mesh: MeshOnHost) -> str:
     """Skip masquerading for devices: an exit node in the same mesh knows them, and applies the access rules."""
     rule = f'saddr @exit_devices iifname "{mesh.interface}" oifname "{mesh.interface}" accept'
-    return f"{only(6)} {rule}" if mesh.has_legacy_exit else rule
+    return f"{only(6)} {rule}" if mesh.has_legacy_exit else rule  # An old exit node lacks their IPv4 routes.
 
 
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:

@@ -39,8 +39,8 @@ def plan_host(
     gossip_ports: Collection[int] = (),
     is_filtered: bool = True,
 ) -> tuple[Layout, HostPlan]:
-    """`has_kill_switch`: internet traffic has to use an exit node. `has_rules`: a mesh has access rules (ACL).
-    `is_filtered`: the main nftables table (`packet_path.py`) could be loaded."""
+    """Returns the classified networks of the host, and its desired state. `has_rules` says that a mesh has access rules
+    (ACL), and `is_filtered` that the main nftables table (`packet_path.py`) could be loaded."""
     usable, clashes = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, has_kill_switch)
     forwarding = ForwardingPlan(layout, is_filtered)
@@ -71,23 +71,29 @@ def _boot_table(layout: Layout) -> Filter | None:
 
 
 def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
-    interface_of: dict[Network, str] = {}
-    for mesh in layout.meshes:
-        yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in _own_networks(mesh))
-        default_route = [_EVERYTHING[4]] if mesh.has_ipv4_exit and layout.ipv4_uses_exit else []
-        ipv4 = (each for each in (*default_route, *mesh.shared) if each.version == 4)
-        # If two meshes have the same network, the first mesh wins.
-        interface_of = dict.fromkeys(ipv4, mesh.interface) | interface_of
+    """Shared subnets and the exit node are in `UNMARKED_TABLE`, which WireGuard's own, marked packets skip."""
+    interface_of = _interface_by_remote_network(layout)
     yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in interface_of.items())
     for mesh in layout.meshes:
+        yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in _own_networks(mesh))
         yield from _mtu_routes(mesh, interface_of)
-    for mesh, address in layout.own_mapped_addresses():
+    for mesh, address in layout.own_mapped_addresses():  # The addresses that 1:1 NAT translates to this host.
         yield HostRoute(LOCAL_TABLE, IPv4Network(address), mesh.interface, METRIC, "local")
+
+
+def _interface_by_remote_network(layout: Layout) -> dict[Network, str]:
+    """The mesh interface of each shared IPv4 subnet and of the default route. Among several meshes, the first wins."""
+    interface_of: dict[Network, str] = {}
+    for mesh in reversed(layout.meshes):
+        interface_of |= {each: mesh.interface for each in mesh.shared if each.version == 4}
+        if mesh.has_ipv4_exit and layout.ipv4_uses_exit:
+            interface_of[_EVERYTHING[4]] = mesh.interface
+    return interface_of
 
 
 def _mtu_routes(mesh: MeshOnHost, interface_of: Mapping[Network, str]) -> Iterator[HostRoute]:
     """Routes that only set a path MTU. A destination that is not routed into this mesh, such as one with a stale
-    measurement, gets none. `interface_of` maps each shared subnet and the default route to its mesh interface."""
+    measurement, gets none."""
     for network, mtu in mesh.mtus:
         if interface_of.get(network) == mesh.interface:
             yield HostRoute(UNMARKED_TABLE, network, mesh.interface, MTU_METRIC, mtu=mtu)
@@ -104,6 +110,8 @@ def _kill_switch_routes(layout: Layout) -> Iterator[HostRoute]:
 
     The kernel looks up a route before nftables can mark a packet as a reply, so an unreachable route alone would also
     drop replies, such as those of sshd. The preferred route therefore leads to a dummy interface (`SINK_INTERFACE`)."""
-    for family in () if layout.settings.exit.or_direct else layout.exit_families:
+    if layout.settings.exit.or_direct:  # The user allows traffic to leave directly while there is no exit node.
+        return
+    for family in layout.exit_families:
         yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], SINK_INTERFACE, SINK_METRIC)
         yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], "", _UNREACHABLE_METRIC, "unreachable")

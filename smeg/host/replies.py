@@ -30,9 +30,14 @@ _STILL_BUSY = HOST_NOT_SET_UP.problem("the setting is saved, but this host is no
 
 
 class _Result(NamedTuple):
-    problem: Problem | None = None
+    """The reply to send `timeout` seconds after the command's arrival, unless a later check has a better result."""
+
+    problem: Problem | None
     timeout: float = 0.0
-    """How long after the command's arrival to wait for a better result, in seconds."""
+
+
+_SUCCESS = _Result(problem=None)
+_SUCCESS_AFTER_WAITING = _Result(problem=None, timeout=ROUTE_TIMEOUT)
 
 
 class PendingCommands:
@@ -52,21 +57,22 @@ class PendingCommands:
     def _result(self, request: m.Request, outcome: Outcome) -> _Result:
         command = find(request.command, request.arguments)
         if command is EXIT_USE:
-            problem = next(outcome.exit_problems(), None)
-            return _Result(timeout=ROUTE_TIMEOUT) if not problem and self._meshes.awaits_exit() else _Result(problem)
+            if problem := next(outcome.exit_problems(), None):
+                return _Result(problem)
+            return _SUCCESS_AFTER_WAITING if self._meshes.awaits_exit() else _SUCCESS
         if command is SHARE:
             network = read_network(str(request.arguments["network"]))
             return self._result_of_offer(mapped(network) if isinstance(network, IPv4Network) else network, outcome)
         if command is EXIT_OFFER and request.arguments["offer"]:
             return self._result_of_offer(DEFAULT, outcome)
-        return _Result()
+        return _SUCCESS
 
     def _result_of_offer(self, offer: IPv6Network, outcome: Outcome) -> _Result:
         """The result of advertising a subnet or an exit node (`DEFAULT`): a failure only if it failed in every mesh."""
         if offer not in self._meshes.settings.routes.offers or not outcome.layout.meshes:
-            return _Result()
-        problems = [failed.get(offer) for checked, failed in outcome.offers if offer in checked.checked]
-        if problems:
-            return _Result(problems[0] if all(problems) else None)
+            return _SUCCESS
+        result_per_mesh = [problems.get(offer) for report, problems in outcome.offers if offer in report.checked]
+        if result_per_mesh:
+            return _SUCCESS if None in result_per_mesh else _Result(result_per_mesh[0])
         # A subnet that the certificate forbids, or that has no route, is never checked. The CLI detects that itself.
-        return _Result(_STILL_BUSY, OFFER_TIMEOUT) if offer == DEFAULT else _Result(timeout=ROUTE_TIMEOUT)
+        return _Result(_STILL_BUSY, OFFER_TIMEOUT) if offer == DEFAULT else _SUCCESS_AFTER_WAITING

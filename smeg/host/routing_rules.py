@@ -8,8 +8,9 @@
 | 21244 | `_device_rules` | on a host with devices (phones) and several meshes |
 | 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
-`UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. Its name refers only to `DIRECT_MARK`, which skips
-it. `layout.facts` is a snapshot of the kernel's network state.
+`UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. WireGuard's own packets have `DIRECT_MARK`, and skip
+it. `mark=0` selects packets without any mark, and `unmarked=True` all without `DIRECT_MARK`. `layout.facts` is a
+snapshot of the kernel's network state.
 
 While the exit node is gone, the default route leads to the interface `smeg_dead_end`. An "unreachable" route would also
 cut off incoming ssh sessions, because the kernel looks for a route before nftables can mark a packet as a reply.
@@ -55,7 +56,12 @@ _GOSSIP_CLASS = GOSSIP_DSCP << 2
 
 
 def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
-    return (_gossip_through_foreign_vpn(rule, layout) for rule in _all_rules(layout, gossip_ports))
+    rules = [*_device_rules(layout), *ipv6_rules(layout, gossip_ports)]
+    for family in (4, 6):
+        exit_rules = _exit_rules(layout, family, gossip_ports)
+        subnet_rules = (*_shared_subnet_rules(layout, family), *_preempting_rules(layout, family))
+        rules += (replace(rule, family=family) for rule in (*exit_rules, *subnet_rules))
+    return (_gossip_through_foreign_vpn(rule, layout) for rule in rules)
 
 
 def _gossip_through_foreign_vpn(rule: RoutingRule, layout: Layout) -> RoutingRule:
@@ -65,18 +71,6 @@ def _gossip_through_foreign_vpn(rule: RoutingRule, layout: Layout) -> RoutingRul
     is_for_gossip = rule.table == MAIN_TABLE and (rule.tos == _GOSSIP_CLASS or rule.priority == GOSSIP_RULE)
     bypasses_vpn = is_for_gossip and vpn_priority > INTERFACE_RULES.stop
     return replace(rule, table=0, goto=vpn_priority - 1) if bypasses_vpn else rule
-
-
-def _all_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
-    for family in (4, 6):
-        rules = [
-            *_exit_rules(layout, family, gossip_ports),
-            *_shared_subnet_rules(layout, family),
-            *_preempting_rules(layout, family),
-        ]
-        yield from (replace(rule, family=family) for rule in rules)
-    yield from _device_rules(layout)
-    yield from ipv6_rules(layout, gossip_ports)
 
 
 def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
@@ -94,21 +88,22 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     yield replace(exempt, mark=DIRECT_MARK)
     yield replace(exempt, protocol=UDP, source_port=client, destination_port=server)
     yield replace(exempt, tos=_GOSSIP_CLASS, user=layout.facts.user)
-    for port in gossip_ports if family == 6 else ():
-        # Older kernels ignore the traffic class of an IPv6 socket when they choose its route.
-        yield replace(exempt, protocol=TCP, source_port=port, user=layout.facts.user)
-        yield replace(exempt, protocol=TCP, destination_port=port, user=layout.facts.user)
+    if family == 6:  # Older kernels ignore the traffic class of an IPv6 socket when they choose its route.
+        for port in gossip_ports:
+            yield replace(exempt, protocol=TCP, source_port=port, user=layout.facts.user)
+            yield replace(exempt, protocol=TCP, destination_port=port, user=layout.facts.user)
     yield from (replace(exempt, destination=str(each)) for each in collapsed(layout.own_meshes, family))
-    for network in collapsed(layout.direct_dns, family):
+    for network in collapsed(layout.direct_dns, family):  # The DNS servers there bypass the exit node.
         yield replace(exempt, destination=str(network), destination_port=53)
 
     if layout.sends_dns_to_exit:
         yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination_port=53)
-    for network in collapsed(layout.public_links, family) if family == 4 else ():
-        # A strict `rp_filter` checks ARP requests, too. No rule can name ARP, so the other protocols are named.
-        for protocol in (TCP, UDP, _ICMP):
-            yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination=str(network), protocol=protocol)
-        yield RoutingRule(_LAN, goto=_END, destination=str(network))
+    if family == 4:
+        # A strict `rp_filter` checks ARP, too, so ARP in directly connected public networks bypasses the exit node.
+        for network in map(str, collapsed(layout.public_links, 4)):
+            for protocol in (TCP, UDP, _ICMP):  # No rule can name ARP, so the other protocols are named.
+                yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination=network, protocol=protocol)
+            yield RoutingRule(_LAN, goto=_END, destination=network)
     yield from (RoutingRule(_LAN, goto=_END, destination=str(each)) for each in collapsed(layout.exit_exempt, family))
 
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
@@ -121,11 +116,12 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
 
 
 def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
-    """Route a device's packets over the same bridges as packets from this host's own address in that mesh. Other meshes
-    accept them only on that route, even if this host is a member there (`smeg/routing/core.py`). Packets that arrive
+    """Route a device's packets by the table of this host's own address in that mesh (`own_table`). Other meshes accept
+    them only over those bridges, even if this host is a member there (`smeg/routing/core.py`). Packets that arrive
     through the device's other peer (`standby`) have already chosen this host as their bridge."""
-    for mesh in layout.meshes if len(layout.meshes) > 1 else ():
-        if index := layout.facts.mesh_indexes.get(mesh.interface):
+    for mesh in layout.meshes:
+        index = layout.facts.mesh_indexes.get(mesh.interface)
+        if index and len(layout.meshes) > 1:
             addresses = (str(each) for each in mesh.devices if each.version == 6 and each not in mesh.standby)
             yield from (RoutingRule(_DEVICES, own_table(index), source=each) for each in addresses)
 
@@ -140,18 +136,19 @@ def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
         return
     for server in collapsed(layout.shadowed_servers, family):  # Own gateways and DNS servers inside such a subnet.
         yield RoutingRule(_NEVER_SHARED, MAIN_TABLE, destination=str(server))
-    selectors = [RoutingRule(0, mark=SHARED_MARK)]
+    to_subnet = RoutingRule(_SHARED, UNMARKED_TABLE, suppress=0)
+    rules = [replace(to_subnet, mark=SHARED_MARK)]
     if family == 4:
         yield RoutingRule(_NEVER_SHARED, MAIN_TABLE, tos=_GOSSIP_CLASS)
         # A socket that has chosen no source address yet looks up its route with 0.0.0.0.
         sources = ["0.0.0.0", *(mesh.address.ip for mesh in layout.meshes if mesh.address is not None)]
-        selectors += [RoutingRule(0, source=f"{source}/32", mark=0) for source in sources]
+        rules += [replace(to_subnet, source=f"{each}/32", mark=0) for each in sources]
         # On a host without a default route, `rp_filter` needs this to find the way back.
         yield RoutingRule(_AFTER_MAIN, UNMARKED_TABLE, suppress=0, unmarked=True)
-    for selector in selectors:
-        suppress = MIN_PREFIX_LENGTH - 1 if family == 4 else 0
-        yield replace(selector, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=suppress)
-        yield replace(selector, priority=_SHARED, table=UNMARKED_TABLE, suppress=0)
+    longest_ignored = MIN_PREFIX_LENGTH - 1 if family == 4 else 0
+    for rule in rules:
+        yield replace(rule, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=longest_ignored)
+        yield rule
 
 
 def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
@@ -159,22 +156,27 @@ def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     vpn_priority = layout.facts.preempted_priority.get(family)
     if vpn_priority is None:
         return
-    meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.remote_subnets, family)
+    meshes = [str(each) for each in collapsed(layout.networks()["meshes"], family)]
     if vpn_priority > INTERFACE_RULES.stop:
         # All of smegmesh's rules precede the VPN's already. Only the meshes' routes in the main table come too late.
-        yield from (RoutingRule(vpn_priority - 1, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
-        return
-    # Copy the three priorities of `_shared_subnet_rules` to three before the VPN's rule, in the same order.
-    first = min(vpn_priority - PREEMPTING_PRIORITIES, _NEVER_SHARED)
-    second = first + 1
-    copied_priority = {_NEVER_SHARED: first, _OWN_ROUTES: second, _SHARED: second + 1}
-    rules = [rule for rule in _shared_subnet_rules(layout, family) if rule.priority in copied_priority]
-    yield from (RoutingRule(second, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
+        yield from (RoutingRule(vpn_priority - 1, MAIN_TABLE, suppress=0, destination=each) for each in meshes)
+    else:
+        yield from _copied_rules(layout, family, meshes, start=min(vpn_priority - PREEMPTING_PRIORITIES, _NEVER_SHARED))
+
+
+def _copied_rules(layout: Layout, family: int, meshes: Collection[str], start: int) -> Iterator[RoutingRule]:
+    """Rules for the `meshes`, and a copy of `_shared_subnet_rules` for each subnet, at priorities from `start`."""
+    moved = {_NEVER_SHARED: start, _OWN_ROUTES: start + 1, _SHARED: start + 2}
+    subnets = collapsed(layout.remote_subnets, family)
+    originals = [rule for rule in _shared_subnet_rules(layout, family) if rule.priority in moved]
+    yield from (RoutingRule(moved[_OWN_ROUTES], MAIN_TABLE, suppress=0, destination=each) for each in meshes)
     if family == 6:
         # These rules choose among bridges, so they must still precede the main table.
-        yield from (replace(rule, priority=first) for rule in (*_device_rules(layout), *own_address_rules(layout)))
-        yield from (RoutingRule(second, OVERLAY_TABLE, destination=str(each)) for each in meshes if shared)
-        rules += [replace(rule, mark=0) for rule in rules if rule.mark == SHARED_MARK]
-        rules.append(RoutingRule(_NEVER_SHARED, MAIN_TABLE, tos=_GOSSIP_CLASS))
-    for rule, network in product(rules, shared):
-        yield replace(rule, priority=copied_priority[rule.priority], destination=rule.destination or str(network))
+        yield from (replace(rule, priority=start) for rule in (*_device_rules(layout), *own_address_rules(layout)))
+    if family == 6 and subnets:
+        yield from (RoutingRule(moved[_OWN_ROUTES], OVERLAY_TABLE, destination=each) for each in meshes)
+        # These two stand in for the rules of `ipv6_rules.py` for unmarked packets and gossip, which come too late.
+        originals += [replace(rule, mark=0) for rule in originals if rule.mark == SHARED_MARK]
+        originals.append(RoutingRule(_NEVER_SHARED, MAIN_TABLE, tos=_GOSSIP_CLASS))
+    for rule, subnet in product(originals, subnets):
+        yield replace(rule, priority=moved[rule.priority], destination=rule.destination or str(subnet))

@@ -33,14 +33,16 @@ class RulePreemption:
         self._has_given_up = False
 
     def update(self, diversion: FullTunnelRule | None, now: float) -> int | None:
-        """Returns the priority that smegmesh's rules have to precede. None if preemption is needless or impossible."""
+        """Returns the priority that smegmesh's rules have to precede. None if there is no diversion, or no room before
+        it. After giving up, the rules stay where they are, and `rule_problems` reports the conflict."""
+        has_moved_too_often = len(self._moved_at) == MAX_MOVES and now < self._moved_at[0] + MOVES_SECONDS
         if diversion is None or diversion.priority - PREEMPTING_PRIORITIES < LOWEST_PRIORITY:
             self._priority, self._has_given_up = None, False
-        elif self._priority is None or diversion.priority >= self._priority:
+        elif self._priority is None or diversion.priority >= self._priority:  # It has not jumped ahead of smegmesh.
             self._priority, self._has_given_up = diversion.priority, False
-        elif len(self._moved_at) == MAX_MOVES and now < self._moved_at[0] + MOVES_SECONDS:
+        elif self._has_given_up or has_moved_too_often:
             self._has_given_up = True
-        elif not self._has_given_up:
+        else:
             self._moved_at.append(now)
             self._priority = diversion.priority
         return self._priority

@@ -3,8 +3,8 @@
 1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, and so does a rollback.
 2. `rules_of` unpacks the setting: the YAML text, and the id that each name had when it was signed.
 3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
-   which local ports. This is repeated when members or annexes change.
-4. `rules_filter` renders chains and sets. The Host actor loads them, and replies with `FilterLoaded`.
+   which local ports. This is repeated when members change, or the signed documents (annexes) that they publish.
+4. `rules_filter` renders chains and sets. The actor in `actors/host.py` loads them, and replies with `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
 
 A new interface gets a deny-all table until its rules are known. After a boot, its tunnels wait for that table; during a
@@ -53,21 +53,32 @@ class _Enforcement(NamedTuple):
     """The filtering that applies instead, if the rules could not be loaded."""
 
 
-class _TableInputs(NamedTuple):
-    interface: str
-    former_interface: str
-    version: int
-    targets: Targets | None  # None if the mesh has no rules, which allows everything.
-    gossip_port: int
-    networks: tuple[Network, ...]
-    senders: Senders
+class _CompiledAccess(Struct):
+    """Caches who may reach this node's addresses (`targets`), and what it and its devices may reach (`senders`)."""
+
+    entities: KnownEntities
+    named_members: NamedMembers | None = None
+    inputs: tuple[SignedRules, Sequence[Entity], tuple[Network, ...]] | None = None
+    targets: Targets = ()
+    senders: Senders = field(default_factory=Senders)
+    networks: tuple[Network, ...] = ()
+
+    def update(self, mesh_id: str, facts: MeshFacts, signed: SignedRules, own: NodeKey) -> None:
+        self.entities.update(facts)
+        if self.named_members is None or self.named_members.signed != signed:
+            self.named_members = NamedMembers(signed, own)
+        entities = self.named_members.relevant(self.entities.of_members, self.entities.others)
+        # Devices from `export --static` have an IPv4 network of their own.
+        networks = overlay_prefix(mesh_id), facts.network, exported_device_network(mesh_id)
+        if self.inputs != (signed, entities, networks):
+            self.inputs = signed, entities, networks
+            access, self.networks = signed.access(entities), networks
+            self.targets, self.senders = targets(access, own, networks), senders(access, own, networks)
 
 
 class _Mesh(Struct):
-    """The table of one mesh, and everything that it is computed from."""
-
     id: str
-    entities: KnownEntities
+    access: _CompiledAccess
     facts: MeshFacts  # The members, annexes and settings that follow from the mesh's documents.
     started: bool = False
     has_facts: bool = False
@@ -76,13 +87,7 @@ class _Mesh(Struct):
     former_interface: str = ""
     is_outdated: bool = True
     paused_until: float = 0.0
-    named_members: NamedMembers | None = None
-    inputs: tuple[SignedRules, Sequence[Entity], tuple[Network, ...]] | None = None
-    """The values from which `targets` was computed."""
-    targets: Targets = ()
-    senders: Senders = field(default_factory=Senders)
-    networks: tuple[Network, ...] = ()
-    last_sent: _TableInputs | None = None
+    last_sent: tuple[object, ...] = ()
     """The inputs of the last `FilterWanted`, to skip an unchanged table."""
     loading: tuple[int, float] | None = None
     """The sequence number and the time of the `FilterWanted` that awaits its `FilterLoaded`."""
@@ -96,13 +101,12 @@ class _Mesh(Struct):
         if facts.settings is not before.settings:
             self.is_outdated, self.paused_until = True, 0.0
         same_members = facts.members is before.members and before.is_valid_at(facts.wall)
-        self.is_outdated = (
-            self.is_outdated or not same_members or not differ_only_in_reports(before.annexes, facts.annexes)
-        )
+        if not self.is_outdated:
+            self.is_outdated = not (same_members and differ_only_in_reports(before.annexes, facts.annexes))
 
     @property
     def knows_rules(self) -> bool:
-        """Whether the rules have arrived. A joining node gets them together with the member list."""
+        """Whether the rules have arrived. A joining node gets them together with the records of other members."""
         return (self.started and self.has_facts) or len(self.facts.members) > 1
 
     @property
@@ -130,10 +134,10 @@ class Rules(Scheduled):
             case m.FactsChanged():
                 self._mesh(message.mesh).update_facts(message.facts)
             case m.InterfaceReady():
-                self._mesh(message.mesh).former_interface = message.former_interface
-                return self._set_interface(self._mark_outdated(message.mesh), message.interface)
+                return self._set_interface(self._mesh(message.mesh), message.interface, message.former_interface)
             case m.MeshStarted():
-                self._mark_outdated(message.mesh).started = True
+                mesh = self._mesh(message.mesh)
+                mesh.started = mesh.is_outdated = True
             case m.MeshStopped():
                 stopped = self._meshes.pop(message.mesh, None)
                 if stopped is not None and stopped.interface and self._dry_run is not None:
@@ -160,19 +164,15 @@ class Rules(Scheduled):
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         if mesh_id not in self._meshes:
-            self._meshes[mesh_id] = _Mesh(mesh_id, KnownEntities(mesh_id), MeshFacts.without_documents(mesh_id))
+            access = _CompiledAccess(KnownEntities(mesh_id))
+            self._meshes[mesh_id] = _Mesh(mesh_id, access, MeshFacts.without_documents(mesh_id))
         return self._meshes[mesh_id]
 
-    def _mark_outdated(self, mesh_id: str) -> _Mesh:
-        mesh = self._mesh(mesh_id)
-        mesh.is_outdated = True
-        return mesh
-
-    def _set_interface(self, mesh: _Mesh, interface: str) -> list[Message]:
+    def _set_interface(self, mesh: _Mesh, interface: str, former_interface: str) -> list[Message]:
         """Record the mesh's interface. If it is new, deny all connections on it until the rules are known."""
         is_new = mesh.interface != interface
-        mesh.interface = interface
-        mesh.paused_until = 0.0
+        mesh.interface, mesh.former_interface = interface, former_interface
+        mesh.is_outdated, mesh.paused_until = True, 0.0
         if not is_new or (mesh.knows_rules and mesh.rules.text is None):
             return []
         if self._dry_run is None:
@@ -182,10 +182,13 @@ class Rules(Scheduled):
 
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
         mesh.is_outdated = False
-        signed, settings = mesh.rules, mesh.facts.settings
-        setting = None if settings.are_rules_lost or signed.text is None else settings.rules.setting
-        version = setting.version if setting is not None else 0
-        allowed = self._update_targets(mesh, signed) if signed.text is not None else None
+        signed, settings, access = mesh.rules, mesh.facts.settings, mesh.access
+        version, has_rules = 0, signed.text is not None
+        if has_rules:
+            access.update(mesh.id, mesh.facts, signed, self._own)
+            if settings.rules.setting is not None and not settings.are_rules_lost:
+                version = settings.rules.setting.version
+        allowed = access.targets if has_rules else None  # None allows everything.
         ended = self._stopwatch()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
         if self._dry_run is not None:
@@ -193,16 +196,16 @@ class Rules(Scheduled):
             self._record_loaded(mesh, m.FilterLoaded(mesh.id, 0, version), now)
             return
         former = mesh.former_interface
-        inputs = _TableInputs(interface, former, version, allowed, self._gossip_port, mesh.networks, mesh.senders)
+        inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
         if inputs == mesh.last_sent:
             return
         if allowed is None:
             wanted = open_filter(interface, former)
         else:
-            wanted = rules_filter(interface, allowed, self._gossip_port, former, mesh.networks, mesh.senders)
+            wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
         number = next(self._sequence_numbers)
         mesh.last_sent, mesh.loading = inputs, (number, now)
-        yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
+        yield m.FilterWanted(mesh.id, interface, wanted, number=number, version=version, former_interface=former)
 
     def _record_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
         number, sent_at = mesh.loading or (None, now)
@@ -213,16 +216,3 @@ class Rules(Scheduled):
         mesh.enforced = _Enforcement(loaded.version, loaded.error, loaded.fallback)
         if mesh.enforced != mesh.reported and mesh.report_at is None:
             mesh.report_at = now + self._random.uniform(0, len(mesh.facts.members) / REPORTS_PER_SECOND)
-
-    def _update_targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
-        """Update `mesh.targets` and `mesh.senders` if their inputs have changed, which is rare. Returns the targets."""
-        mesh.entities.update(mesh.facts)
-        if mesh.named_members is None or mesh.named_members.signed != signed:
-            mesh.named_members = NamedMembers(signed, self._own)
-        entities = mesh.named_members.relevant(mesh.entities.of_members, mesh.entities.others)
-        networks = overlay_prefix(mesh.id), mesh.facts.network, exported_device_network(mesh.id)
-        if mesh.inputs != (signed, entities, networks):
-            mesh.inputs = signed, entities, networks
-            access, mesh.networks = signed.access(entities), networks
-            mesh.targets, mesh.senders = targets(access, self._own, networks), senders(access, self._own, networks)
-        return mesh.targets

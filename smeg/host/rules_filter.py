@@ -8,7 +8,7 @@ another mesh's, or that of a subnet shared in both directions.
 
 The destination selects a chain `toN`. From there a search tree of chains `fromportsN` leads to a chain `fromN`, which
 looks the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored
-once. `phoneN` (traffic of devices) and `peer` (this host's) do the same for destinations (`smeg/rules/senders.py`).
+once. The chains `phoneN` (from a device) and `peer` (from this host) do the same for destinations (`senders.py`).
 
 A verdict map cannot replace the tree: its lookups miss during a table replacement, which resets allowed connections.
 """
@@ -53,10 +53,10 @@ def open_filter(interface: str, former_interface: str = "") -> Filter:
 
 def closed_filter(interfaces: Iterable[str]) -> Filter:
     """Denies all incoming connections, until the rules are known."""
-    mesh = _names(interfaces)
-    rules = [f"iifname {mesh} {_REQUEST} drop"]
+    ifnames = _names(interfaces)
+    rules = [f"iifname {ifnames} {_REQUEST} drop"]
     chains = _filter_chain("arriving", "input", rules) + _filter_chain("passing", "forward", rules)
-    return Filter(_recover_direction(mesh) + chains)
+    return Filter(_recover_direction(ifnames) + chains)
 
 
 def pausing_filter(interfaces: Iterable[str]) -> Filter:
@@ -66,20 +66,20 @@ def pausing_filter(interfaces: Iterable[str]) -> Filter:
     return Filter(_filter_chain("pausing_own", "output", rules) + _filter_chain("pausing_behind", "forward", rules))
 
 
-def _recover_direction(mesh: str, subnets: Collection[Network] = ()) -> str:
+def _recover_direction(ifnames: str, subnets: Collection[Network] = ()) -> str:
     """Chains for TCP connections that predate conntrack, which takes the first packet that it sees as the original
     direction. If that packet goes into the mesh, the rules would never check the connection. So it is dropped, and its
-    retransmissions pass untracked: conntrack then sees the remote ACK first. `subnets` are this host's subnets.
+    retransmissions pass untracked: conntrack then sees the remote ACK first. `subnets` are behind this host.
 
     The set keeps the ports for longer than TCP's maximum retransmission timeout."""
     ports = "tcp sport . tcp dport"
-    into_mesh = f"oifname {mesh} {MIDSTREAM} ct state new meta mark != {{ {DIRECT_MARK:#x}, {EXIT_MARK:#x} }}"
+    into_mesh = f"oifname {ifnames} {MIDSTREAM} ct state new meta mark != {{ {DIRECT_MARK:#x}, {EXIT_MARK:#x} }}"
     unseen = f"{into_mesh} update @unseen {{ {ports} }} drop"
     repeated = f"{MIDSTREAM} {ports} @unseen notrack"
     sources = [f"iifname != {MESHES} {family} saddr {networks}" for family, networks in _sets(subnets)]
     chains = [
         ("unseen_own", "output priority filter + 5", [unseen]),
-        ("repeated_own", "output priority raw", [f"oifname {mesh} {repeated}"]),
+        ("repeated_own", "output priority raw", [f"oifname {ifnames} {repeated}"]),
         ("unseen_behind", "forward priority filter + 5", [f"{each} {unseen}" for each in sources]),
         ("repeated_behind", "prerouting priority raw", [f"{each} {repeated}" for each in sources]),
     ]
@@ -95,13 +95,13 @@ def rules_filter(
     mesh_networks: Collection[Network] = (),
     senders: Senders = _NO_SENDERS,
 ) -> Filter:
-    """The table that allows each of `targets` (a destination with its permitted sources). The last is the internet."""
-    mesh = _names([interface, former_interface])
+    """The table that allows each of `targets` (a destination with its permitted sources). The last is the internet.
+    `senders` limit what this host and its devices may send to members that cannot tell them apart."""
+    ifnames = _names([interface, former_interface])
     by_source = _ChainBuilder("from", "ct original {family} saddr", "ct original proto-dst")
     chains = [chain(f"to{at}", [*by_source.allowing(each), "goto refused"]) for at, each in enumerate(targets)]
     own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
     internet = f"to{len(targets) - 1}"
-    own_addresses = [network for target in targets if target.is_self for network in target.networks]
     subnets = [network for target in targets if not target.is_self for network in target.networks]
 
     by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
@@ -109,9 +109,6 @@ def rules_filter(
     if senders.own:
         sender_chains["peer"] = senders.own
     chains += [chain(name, [*by_destination.allowing(each), "goto refused"]) for name, each in sender_chains.items()]
-    from_devices = [
-        f"ip saddr {each} goto phone{at}" for at, device in enumerate(senders.devices) for each in device.networks
-    ]
     from_this_host = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.filtered)]
 
     # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
@@ -123,67 +120,71 @@ def rules_filter(
         f"goto {own_chain}",
     ]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
-    from_outside = f'iifname != {MESHES} iifname != "lo" {_REQUEST}'
-    input_rules = [
-        f"iifname {mesh} {_REPLY} accept",
-        f"iifname {mesh} goto this_host",
-        *(f"iifname {MESHES} {_REQUEST} {each} goto this_host" for each in to_this_mesh),
-        *(
-            f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
-            for family, addresses in _sets(own_addresses)
-            for source_family, sources in _sets(subnets)
-            if source_family == family
-        ),
-    ]
     not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
-    forward_rules = [
-        *(f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump towards" for each in to_this_mesh),
-        f"iifname != {mesh} oifname != {mesh} accept",
-        f"iifname != {MESHES} {_UNTRACKED}",
-        # A query from behind this host uses its exit node, even if it was for a server in a subnet that it shares.
-        f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept",
-        f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept",
-        "jump towards",
-        f"iifname {mesh} {_REQUEST} oifname != {MESHES} goto {internet}",
-        # This host forwards the traffic of a device, or of its own users, to another exit node.
-        f"iifname {mesh} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}",
-        *(f"iifname {mesh} {_REQUEST} {each}" for each in from_devices),
-        f"oifname {mesh} {_REPLY} iifname != {MESHES} goto {internet}",
-        *(f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in from_this_host),
-    ]
+    from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in from_this_host]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
-        _recover_direction(mesh, subnets),
+        _recover_direction(ifnames, subnets),
         chain("refused", _REFUSED),
         chain("probes", _PROBES),
         *by_source.chains,
         *by_destination.chains,
         *chains,
-        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *_dispatch(mesh, targets)]),
+        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *_dispatch(ifnames, targets)]),
         chain("this_host", to_this_host),
-        _filter_chain("arriving", "input", input_rules),
-        _filter_chain("answering", "output", _output_rules(mesh, to_this_mesh, from_this_host)),
-        _filter_chain("passing", "forward", forward_rules),
+        _filter_chain("arriving", "input", _input_rules(ifnames, to_this_mesh, targets, subnets, own_chain)),
+        _filter_chain("answering", "output", _output_rules(ifnames, to_this_mesh, from_this_host)),
+        _filter_chain("passing", "forward", [*_forward_rules(ifnames, to_this_mesh, senders, internet), *from_lans]),
     ]
+    # The daemon keeps a copy with `flags owner`, which other processes cannot flush.
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
 
 
-def _output_rules(mesh: str, to_this_mesh: Iterable[str], from_this_host: Iterable[str]) -> list[str]:
+def _input_rules(
+    ifnames: str, to_this_mesh: Iterable[str], targets: Iterable[Target], subnets: Collection[Network], own_chain: str
+) -> Iterator[str]:
+    yield f"iifname {ifnames} {_REPLY} accept"
+    yield f"iifname {ifnames} goto this_host"
+    yield from (f"iifname {MESHES} {_REQUEST} {each} goto this_host" for each in to_this_mesh)
+    from_outside = f'iifname != {MESHES} iifname != "lo" {_REQUEST}'
+    for family, addresses in _sets([network for target in targets if target.is_self for network in target.networks]):
+        if sources := dict(_sets(subnets)).get(family):
+            yield f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
+
+
+def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, internet: str) -> Iterator[str]:
+    """First exempts unrelated traffic, then checks local destinations (`towards`), then the internet and senders."""
+    yield from (f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump towards" for each in to_this_mesh)
+    yield f"iifname != {ifnames} oifname != {ifnames} accept"
+    yield f"iifname != {MESHES} {_UNTRACKED}"
+    # A query from this host's LAN uses its exit node, even if it was for a server in a subnet that it shares.
+    yield f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept"
+    yield f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"
+    yield "jump towards"
+    yield f"iifname {ifnames} {_REQUEST} oifname != {MESHES} goto {internet}"
+    # This host forwards the traffic of a device, or of its own users, to another exit node.
+    yield f"iifname {ifnames} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}"
+    for at, device in enumerate(senders.devices):
+        yield from (f"iifname {ifnames} {_REQUEST} ip saddr {each} goto phone{at}" for each in device.networks)
+    yield f"oifname {ifnames} {_REPLY} iifname != {MESHES} goto {internet}"
+
+
+def _output_rules(ifnames: str, to_this_mesh: Iterable[str], from_this_host: Iterable[str]) -> list[str]:
     """The rules for this host's own packets: replies to members, and the connections that it opens."""
     return [
         f"oifname != {MESHES} accept",
         # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
         f"meta mark {DIRECT_MARK:#x} accept",
         _UNTRACKED,
-        *(f"oifname != {mesh} {_REPLY} {each} goto this_host" for each in to_this_mesh),
-        f"oifname != {mesh} accept",
+        *(f"oifname != {ifnames} {_REPLY} {each} goto this_host" for each in to_this_mesh),
+        f"oifname != {ifnames} accept",
         *(f"{_REQUEST} ct state != related {each}" for each in from_this_host),
         f"{_REQUEST} accept",
         "goto this_host",
     ]
 
 
-def _dispatch(mesh: str, targets: Sequence[Target]) -> list[str]:
+def _dispatch(ifnames: str, targets: Sequence[Target]) -> list[str]:
     """The rules that lead from a connection's destination to the chain of its target. Shared subnets come last."""
     to_others: list[str] = []
     to_subnets: list[str] = []
@@ -191,7 +192,7 @@ def _dispatch(mesh: str, targets: Sequence[Target]) -> list[str]:
         rules = to_subnets if target.is_subnet else to_others
         rules += (f"ct original {FAMILIES[each.version]} daddr {each} goto to{at}" for each in target.networks)
     # A shared subnet may cover members and remote subnets. A connection into the mesh is not for that subnet.
-    into_mesh = [f"oifname {mesh} {_REQUEST} return", f"iifname {mesh} {_REPLY} return"]
+    into_mesh = [f"oifname {ifnames} {_REQUEST} return", f"iifname {ifnames} {_REPLY} return"]
     return [*to_others, *into_mesh, *to_subnets] if to_subnets else to_others
 
 

@@ -11,7 +11,7 @@ from collections import Counter
 from math import inf
 
 from smeg.backoff import Backoff
-from smeg.host.nft_text import FAMILIES, MESHES, RECENT_SECONDS, Chains
+from smeg.host.nft_text import FAMILIES, MESHES, NO_HOOK, RECENT_SECONDS, Chains
 
 SILENT_SECONDS = 10.0
 """The uplink counts as down after requests have continued this long without a reply to any user."""
@@ -22,25 +22,28 @@ time doubles whenever the users return and still get no reply."""
 _BUCKETS = tuple(f"internet_requests{number}" for number in range(8))
 _KNOWN_BUCKETS = tuple(f"known_{name}" for name in _BUCKETS)
 _REPLIES = "internet_answers"
+_BEFORE_FIREWALLS, _AFTER_ALL_FIREWALLS = -9, 2**31 - 1  # Hook priorities: a firewall's drop is no uplink failure.
 _KEPT_BITS = {4: "0.0.255.255", 6: "0:ff:ff::ff"}
 
 
 def counting_chains() -> Chains:
-    yield "count_known_destinations", "", _counting_rules(_KNOWN_BUCKETS)
+    """The name, hook and rules of each chain. The set `@near` has the local networks, which need no uplink."""
+    yield "count_known_destinations", NO_HOOK, _counting_rules(_KNOWN_BUCKETS)
     known = [f"{_masked('daddr', family)} @answered{family} jump count_known_destinations" for family in FAMILIES]
-    yield "count_destinations", "", [*_counting_rules(_BUCKETS), *known]
+    yield "count_destinations", NO_HOOK, [*_counting_rules(_BUCKETS), *known]
     request = f"ct state new iifname {MESHES} daddr != @near"
     leaving = f"{request} oifname != {MESHES} jump count_destinations"
-    yield "count_internet_requests", f"filter hook forward priority {2**31 - 1}", [leaving]
+    yield "count_internet_requests", f"filter hook forward priority {_AFTER_ALL_FIREWALLS}", [leaving]
     # Without a route, no reply can come. But many exit nodes have none for IPv6, and their users fall back to IPv4.
     without_route = f"meta nfproto ipv4 {request} fib daddr . mark oif missing fib daddr type != local"
     counting = f"{without_route} jump count_known_destinations"
     yield "count_without_route", "filter hook prerouting priority filter", [counting]
     # A connection is assured after its first packets, so the packets of a download cost nothing here.
     remembering = [f"update @answered{family} {{ {_masked('saddr', family)} }}" for family in FAMILIES]
-    yield "remember_answers", "", ["ct status assured return", *remembering]
-    answer = f"ct state established ct direction reply oifname {MESHES} saddr != @near counter name {_REPLIES}"
-    yield "count_internet_answers", "filter hook forward priority -9", [f"{answer} jump remember_answers"]
+    yield "remember_answers", NO_HOOK, ["ct status assured return", *remembering]
+    from_internet = f"ct state established ct direction reply oifname {MESHES} saddr != @near"
+    answer = f"{from_internet} counter name {_REPLIES} jump remember_answers"
+    yield "count_internet_answers", f"filter hook forward priority {_BEFORE_FIREWALLS}", [answer]
 
 
 def _masked(field: str, family: int) -> str:
@@ -68,13 +71,17 @@ class UplinkMonitor:
 
     def record(self, increments: Counter[str], now: float) -> None:
         """`increments` has the growth of each nftables counter since the last call."""
-        if increments[_REPLIES] or now >= self._last_at + self._expires_after:
-            self.reset()
         if increments[_REPLIES]:
+            self.reset()
             self._answered_at = now
             self._backoff.succeeded()
-        elif buckets := self._relevant_buckets(increments, now):
-            self._first_at, self._last_at = self._first_at if self._unanswered_buckets else now, now
+            return
+        if now >= self._last_at + self._expires_after:
+            self.reset()
+        if buckets := self._relevant_buckets(increments, now):
+            if not self._unanswered_buckets:
+                self._first_at = now
+            self._last_at = now
             self._unanswered_buckets |= buckets
             if self._has_enough_buckets() and now - self._first_at >= SILENT_SECONDS and not self.is_down:
                 self.is_down, self._expires_after = True, self._backoff.failed(now)

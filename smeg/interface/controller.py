@@ -29,12 +29,11 @@ from smeg.model.tunnels.interface import has_session
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 30.0
-"""Seconds between two checks of the real interface."""
 PAUSE_PER_MEMBER = 0.0002
 """Seconds between two plans, for each member of the mesh."""
 LONGEST_PAUSE = 1.0
 URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted, m.DevicesServed)
-"""Messages that end the pause, because other members already rely on the change."""
+"""Messages that end the pause, because other members already rely on the change. A dial-back tests reachability."""
 KEEP_ADOPTED = 10.0
 """Seconds for which the first plan for an interface adopted from the previous daemon waits for the routes and the
 devices, once the members are known. Without them, it would remove what the next plan adds again."""
@@ -67,7 +66,6 @@ class InterfaceController:
         """Whether the interface has the tunnels of the previous daemon, and the members are not known yet."""
         self._keep_adopted_until = -inf
         self._awaited_messages: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
-        """The messages that an adopted interface still waits for."""
         self._awaits_firewall = awaits_firewall
         """Whether the access rules may still be missing in the kernel, so that tunnels would bypass them."""
         self._has_applied = False
@@ -83,7 +81,7 @@ class InterfaceController:
         self._monitor.handle(message, now)
         self._forwarding.handle(message)
         match message:
-            case m.MembersChanged():
+            case m.MembersChanged():  # Once the members are known, take over the paths of the previous daemon.
                 return [*self._planner.take_inherited_paths()]
             case m.InterfaceFirewalled() if message.interface == self._interface.name:
                 self._awaits_firewall = False
@@ -94,15 +92,16 @@ class InterfaceController:
                         self._monitor.handle(m.RestartTunnel(self._mesh, key), now)
             case m.HostnameResolved():
                 self._planner.choose_endpoints_again(self._interface.planned, now)
-            case m.Readable(descriptors):
-                is_only_port = bool(descriptors) and descriptors <= self._monitor.port.descriptors
-                needs_poll = self._monitor.port.receive(now)
-                if not needs_poll and not is_only_port:
-                    # Without a netlink notification, the wake-up came from a packet on the interface.
-                    needs_poll = not self._link_changes.read_notifications(now)
-                if needs_poll:
-                    self._monitor.poll_soon(now)
+            case m.Readable():
+                self._on_readable(message, now)
         return []
+
+    def _on_readable(self, message: m.Readable, now: float) -> None:
+        is_only_port = bool(message.descriptors) and message.descriptors <= self._monitor.port.descriptors
+        port_needs_poll = self._monitor.port.receive(now)
+        # Without a netlink notification, the wake-up came from a packet on the interface.
+        if port_needs_poll or not (is_only_port or self._link_changes.read_notifications(now)):
+            self._monitor.poll_soon(now)
 
     def act(self, schedule: Schedule) -> list[Message]:
         return [*self._reconcile(schedule), m.PathStates(self._mesh, self._planner.view.states)]
@@ -118,7 +117,7 @@ class InterfaceController:
         self._former.act(schedule)
         if not self._interface.is_open:
             return out
-        if self._poll_plan_due(schedule):
+        if self._has_plan_to_make() and schedule.is_due(self._schedule_plan(now)):
             return out + self._apply_plan(now)
         for message in self._monitor.act(schedule):
             self._planner.handle(message)
@@ -142,7 +141,8 @@ class InterfaceController:
         self._retry_at = -inf
         self._check_at = now + CHECK_INTERVAL
         self._is_adopting, self._keep_adopted_until = bool(state.peers), -inf
-        self._awaits_firewall &= not state.peers
+        if state.peers:  # The tunnels are up already, under the previous daemon's access rules.
+            self._awaits_firewall = False
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
         self._link_changes.listen()
         self._monitor.opened(now)
@@ -172,15 +172,17 @@ class InterfaceController:
         self._monitor.port.stop_relaying()
         self._interface.close()
 
-    def _poll_plan_due(self, schedule: Schedule) -> bool:
-        if self._awaits_firewall or not (self._planner.is_outdated or self._interface.needs_plan):
-            return False
+    def _has_plan_to_make(self) -> bool:
+        return not self._awaits_firewall and (self._planner.is_outdated or self._interface.needs_plan)
+
+    def _schedule_plan(self, now: float) -> float:
+        """Update the waits for the next plan, and return the time at which the last one ends."""
         if self._interface.needs_plan:
             self._paused_until = -inf
         if self._is_adopting and self._planner.view.members:
-            self._is_adopting, self._keep_adopted_until = False, schedule.now + KEEP_ADOPTED
+            self._is_adopting, self._keep_adopted_until = False, now + KEEP_ADOPTED
         keep_until = self._keep_adopted_until if self._awaited_messages else -inf
-        return schedule.is_due(max(self._paused_until, self._retry_at, keep_until))
+        return max(self._paused_until, self._retry_at, keep_until)
 
     def _apply_plan(self, now: float) -> list[Message]:
         interface, planner = self._interface, self._planner
@@ -192,15 +194,13 @@ class InterfaceController:
             return []
         key_is_published = state.public_key == interface.public_key
         if not key_is_published:
-            # Get the interface ready, because the members will send packets as soon as they know the key.
+            # Get the interface ready with its new key, because members will send packets as soon as they know it.
             state = second_interface(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
         self._monitor.handshakes.change_relays(relays_before, state.peers, now)
         try:
             operations, added = interface.apply(state)
         except LocalError as error:
-            self._plan_failed(now)
-            self._failure = error.problem
-            return [m.InterfaceFailed(self._mesh, error.problem)]
+            return self._plan_failed(error.problem, now)
         self._failure = None
         if key_is_published:
             self._former.mirror(planner.reported_state(), planner.view, now)
@@ -213,15 +213,16 @@ class InterfaceController:
             out.append(m.InterfaceApplied(self._mesh, planner.reported_state(), counts))
         return [*out, *planner.report_preshared_keys()]
 
-    def _plan_failed(self, now: float) -> None:
+    def _plan_failed(self, problem: Problem, now: float) -> list[Message]:
+        self._failure = problem
         self._planner.is_outdated = True
         self._retry_at = now + RETRY_AFTER
         if not self._interface.is_open:
             self._reopen_at = now + RETRY_AFTER
             self._link_changes.listen()
+        return [m.InterfaceFailed(self._mesh, problem)]
 
     def _check_for_drift(self, now: float) -> list[Message]:
-        """Check whether the interface and the host are still as planned."""
         self._planner.drop_expired()
         self._former.check(now)
         if not self._interface.is_open:

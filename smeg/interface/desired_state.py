@@ -13,13 +13,14 @@ The daemon computes the same result incrementally, with `planned_peers.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
-from ipaddress import IPV6LENGTH, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
+from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Mapping, Sequence
+from ipaddress import IPV6LENGTH, IPv4Network, IPv6Interface, IPv6Network
+from operator import attrgetter
 
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member
+from smeg.documents.records import Member, Route
 from smeg.interface.former_keys import former_peers
 from smeg.model.addressing import ipv4
 from smeg.model.routes.load_balancing import OVERLAY_BITS
@@ -34,7 +35,7 @@ from smeg.prefixes import prefix as prefix_of
 ChooseEndpoints = Callable[[Sequence[Member]], Sequence[Endpoint | None]]
 """The UDP endpoint to try for each of these members: a literal address to which this host has a route, or None."""
 Tables = Mapping[Table, set[IPv6Network]]
-"""The kernel routes in each table."""
+"""The kernel routes in each table. `Table.UNMARKED` is skipped by WireGuard's own packets, which have a fwmark."""
 Prefixes = Mapping[NodeKey, list[IPv6Network]]
 """Allowed IPs by neighbour."""
 
@@ -43,9 +44,10 @@ def desired_state(view: View, choose: ChooseEndpoints) -> InterfaceState | None:
     """The interface as it should be. None while this node is not a member."""
     if view.own not in view.members:
         return None
-    hops, neighbours = view.hops, _neighbours(view)
+    hops = view.hops
+    neighbours = _resolve_claims(view, hops.neighbours, claim=attrgetter("certified.wireguard"))
     addresses: dict[NodeKey, list[IPv6Network]] = {}
-    for member in _address_holders(view):
+    for member in _resolve_claims(view, hops.to, claim=attrgetter("address")):
         addresses.setdefault(hops.to[member.key], []).append(host_prefix(member.address))
     underlay = sorted_ipv6_ints(endpoint for member in neighbours for endpoint in member.record.wireguard)
     tables, routed = routes_of(view, hops, {member.key for member in neighbours}, underlay)
@@ -79,12 +81,11 @@ def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
 def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> InterfaceState:
     """The interface with these peers of members, plus those for rotated keys, devices and reachability tests."""
     own = view.members[view.own]
-    peers = peers.change(
-        former_peers(view.mesh, view.members, view.rekeyed - {own.key}, view.direct_candidates, hops, peers)
-    )
-    if own.key in view.rekeyed:
-        # Packets from each of this node's addresses leave through the interface that has the address.
-        tables[Table.OWN].add(overlay_prefix(view.mesh))
+    hole_punched = view.direct_candidates
+    peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers))
+    # During a key rotation, packets from each of this node's addresses leave through the interface with that address.
+    rotation_routes = {overlay_prefix(view.mesh)} if own.key in view.rekeyed else set()
+    # These may only handshake: the temporary keys of reachability tests, and devices that their other peer serves.
     without_prefixes = (*view.dial_back_keys, *view.standby_keys)
     wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
@@ -98,27 +99,17 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
         routes=tuple(sorted(tables[Table.MAIN])),
         peers=peers.change(others),
         unmarked_routes=tuple(sorted(tables[Table.UNMARKED])),
-        own_routes=tuple(sorted(tables[Table.OWN])),
+        own_routes=tuple(sorted(tables[Table.OWN] | rotation_routes)),
     )
 
 
-def _neighbours(view: View) -> list[Member]:
-    """The members that become peers of the interface. If several claim one WireGuard key, the one with the lowest node
-    key gets it. Nobody gets this node's own."""
-    holders: dict[bytes, Member] = {}
-    for member in (view.members[key] for key in sorted(view.hops.neighbours)):
-        holders.setdefault(member.certified.wireguard, member)
-    holders.pop(view.members[view.own].certified.wireguard, None)
+def _resolve_claims(view: View, keys: Iterable[NodeKey], claim: Callable[[Member], Hashable]) -> list[Member]:
+    """Of several members that claim one WireGuard key or address, keep the lowest node key. Nobody gets this node's."""
+    holders: dict[Hashable, Member] = {}
+    for member in (view.members[key] for key in sorted(keys)):
+        holders.setdefault(claim(member), member)
+    holders.pop(claim(view.members[view.own]), None)
     return list(holders.values())
-
-
-def _address_holders(view: View) -> Iterable[Member]:
-    """The members that get packets. The same rule as in `_neighbours` applies if several claim one address."""
-    holders: dict[IPv6Address, Member] = {}
-    for member in (view.members[key] for key in sorted(view.hops.to)):
-        holders.setdefault(member.address, member)
-    holders.pop(view.members[view.own].address, None)
-    return holders.values()
 
 
 def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
@@ -129,7 +120,7 @@ def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes,
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or _is_member_address(prefix, view):
             continue
-        if device.details is not None:
+        if device.details is not None:  # Only the legacy devices from `export --static` lack them.
             yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
             continue
         address = ipv4.mapped(IPv4Network(ipv4.exported_device_address(view.mesh, key)))
@@ -171,25 +162,28 @@ def routes_of(
     if not view.routes and not view.own_routes:
         return tables, routed
     assigned = _reserved_addresses(view)
-    for routes, are_own in ((view.routes, False), (view.own_routes, True)):
-        for route in routes:
-            prefix, via = route.prefix, route.via
-            is_alive = via in view.members and via not in view.pruned and via != view.own
-            hop = hops.via(via) if is_alive else None
-            if hop is None or hop not in neighbours:
-                continue
-            if prefix.subnet_of(overlay):
-                # A device behind a peer. The whole overlay is already routed to the interface.
-                if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and not _is_member_address(prefix, view):
-                    assigned.add(prefix)
-                    routed.setdefault(hop, []).append(prefix)
-                    routed[hop] += _ipv4_of_device(view, prefix) if _gets_ipv4_directly(view, hops, via) else ()
-                continue
-            if prefix not in assigned:
-                assigned.add(prefix)
-                routed.setdefault(hop, []).append(prefix)
-            tables[Table.OWN if are_own else table_for(route, underlay)].add(prefix)
+    for route, hop, is_own in _live_routes(view, hops, neighbours):
+        prefix, allowed = route.prefix, [route.prefix]
+        if not prefix.subnet_of(overlay):
+            tables[Table.OWN if is_own else table_for(route, underlay)].add(prefix)
+        elif prefix.prefixlen != IPV6LENGTH or _is_member_address(prefix, view):
+            continue  # Within the overlay, which is routed to the interface already, only devices have routes.
+        elif _gets_ipv4_directly(view, hops, route.via):
+            allowed += _ipv4_of_device(view, prefix)
+        if prefix not in assigned:
+            assigned.add(prefix)
+            routed.setdefault(hop, []).extend(allowed)
     return {table: aggregate(prefixes) for table, prefixes in tables.items()}, routed
+
+
+def _live_routes(view: View, hops: Hops, neighbours: Container[NodeKey]) -> Iterator[tuple[Route, NodeKey, bool]]:
+    """Each route through a live member, with its next hop, and whether it is only for this node's own packets."""
+    for routes, is_own in ((view.routes, False), (view.own_routes, True)):
+        for route in routes:
+            is_alive = route.via in view.members and route.via not in view.pruned and route.via != view.own
+            hop = hops.via(route.via) if is_alive else None
+            if hop is not None and hop in neighbours:
+                yield route, hop, is_own
 
 
 def aggregate(prefixes: set[IPv6Network]) -> set[IPv6Network]:

@@ -37,7 +37,7 @@ class DeviceTunnels:
         self._served = m.DevicesServed(mesh, ())
         self._last_report = m.DevicesSeen(mesh, {}, {})
         self._ended: Mapping[bytes, int] = {}
-        """The devices whose earlier sessions have been ended, each with the failover generation at that time."""
+        """The devices whose earlier sessions have been ended, each with the number (epoch) of that failover."""
         self._received: Mapping[bytes, int] = {}
         """The bytes from each of them, at the last poll."""
         self._handshake_limits = TokenBuckets(1 / HANDSHAKE_INTERVAL_SECONDS, HANDSHAKE_BURST, None, MAX_TRACKED)
@@ -52,18 +52,23 @@ class DeviceTunnels:
 
     def is_connecting(self, now: float) -> bool:
         """Whether a device for which this node stands by may be about to complete a handshake."""
-        return self.stands_by and (now < self._handshake_until or self._ended != self._served.standby)
+        has_sessions_to_end = self._ended != self._served.standby
+        return self.stands_by and (has_sessions_to_end or now < self._handshake_until)
 
     def update(self, stats: Mapping[bytes, PeerStats], now: float) -> list[m.DevicesSeen]:
         """End stale sessions, and detect failovers from fresh counters. Returns a report if anything has changed."""
-        standby = {key: gen for key, gen in self._served.standby.items() if key in stats}
-        stale = {key for key, gen in standby.items() if self._ended.get(key) != gen and has_session(stats[key])}
-        received = {key: 0 if key in stale else stats[key].received for key in standby}
-        if stale or any(count > self._received.get(key, 0) for key, count in received.items()):
+        standby = {key: epoch for key, epoch in self._served.standby.items() if key in stats}
+        connected = {key: epoch for key, epoch in standby.items() if has_session(stats[key])}
+        stale = {key for key, epoch in connected.items() if self._ended.get(key) != epoch}
+        switched = {key: epoch for key, epoch in connected.items() if key not in stale}
+
+        received = {key: 0 if key in stale else stats[key].received for key in standby}  # Ending resets the counter.
+        has_new_packets = any(count > self._received.get(key, 0) for key, count in received.items())
+        if stale or has_new_packets:
             self._handshake_until = now + HANDSHAKE_SECONDS
         self._end_sessions({key: stats[key] for key in sorted(stale)}, now)
         self._ended, self._received = self._served.standby, received
-        switched = {key: gen for key, gen in standby.items() if key not in stale and has_session(stats[key])}
+
         before = self._last_report
         self._last_report = m.DevicesSeen(before.mesh, self._handshake_times(stats), switched)
         return [] if self._last_report == before else [self._last_report]
@@ -74,11 +79,11 @@ class DeviceTunnels:
         self._interface.reset_peers(tunnels.keys() - asked.keys())
 
     def _handshake_times(self, stats: Mapping[bytes, PeerStats]) -> dict[bytes, int]:
-        wall, times = self._wall(), {}
+        wall, known, times = self._wall(), self._last_report.handshakes, {}
         for key in (client.wireguard for client in self._served.clients):
-            known = self._last_report.handshakes.get(key, 0)
             age = stats[key].age if key in stats else None
-            at = known if age is None or abs(wall - age - known) <= JITTER_SECONDS else round(wall - age)
-            if at > 0:
-                times[key] = at
-        return times
+            if age is not None and abs(wall - age - known.get(key, 0)) > JITTER_SECONDS:
+                times[key] = round(wall - age)
+            elif key in known:
+                times[key] = known[key]
+        return {key: at for key, at in times.items() if at > 0}

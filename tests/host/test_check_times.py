@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.host.check_times import CHECK_EVERY, LONGEST_PAUSE, CheckTimes
+from smeg.host.check_times import CHECK_EVERY, PAUSE_CAP, CheckTimes
 
 
 def test_early_checks_do_not_put_off_the_regular_check() -> None:
@@ -18,7 +18,7 @@ def test_changes_by_other_programs_wait_for_the_pause_and_commands_do_not() -> N
     times = CheckTimes()
     times.record_check(0.0, 0.125, CHECK_EVERY)
     times.check_after_pause(0.25)
-    assert times.next_at == 0.125 + LONGEST_PAUSE
+    assert times.next_at == 0.125 + PAUSE_CAP
     times.check_by(0.5)
     assert times.next_at == 0.5
 

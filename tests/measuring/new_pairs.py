@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from scenarios.real.hosts import World
-from smeg.host.check_times import MINIMAL_CHECK_SECONDS
+from smeg.host.check_times import TUNNELS_ONLY_CHECK_EVERY
 from tests.helpers.nodes import Node
 from tests.measuring.many_daemons import MESH, PEERS, PING_SECONDS, TARGETS, Figures, ManyDaemons
 from tests.measuring.processes import processes_of, processor_seconds
@@ -23,7 +23,7 @@ from tests.measuring.watching import PATIENCE
 
 SETTLE = 40.0
 """Seconds after the joins until the hosts count as idle."""
-WINDOW = MINIMAL_CHECK_SECONDS
+WINDOW = TUNNELS_ONLY_CHECK_EVERY
 """Seconds for which CPU time is counted: a multiple of the daemons' own periodic checks."""
 
 

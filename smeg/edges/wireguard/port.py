@@ -3,6 +3,8 @@
 A raw socket gets a copy of each arriving packet. A classic BPF filter keeps only handshakes, probes, and the data
 packets of sessions (receiver indices) that this host relays. WireGuard drops those that are not meant for it. Needs
 CAP_NET_RAW.
+
+Relaying in userspace is slow, so established flows are offloaded to nftables in the kernel (`relay_offload.py`).
 """
 
 from __future__ import annotations
@@ -32,11 +34,14 @@ from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES, Flow
 
 _HANDSHAKE_SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
+_HANDSHAKE_BODY = b"|".join(b".{%d}" % (size - len(header)) for header, size in _HANDSHAKE_SIZES.items())
 _NEXT_PACKET_IN_BATCH = re.compile(
-    rb"\0\0\0(?:(?<=\x04...).{9}\0\0\0|(?<=[\x01-\x03]...)(?:.{144}|.{88}|.{60})\Z)", re.DOTALL
+    rb"\0\0\0(?:"  # The three reserved bytes after the message type. A literal at the start makes the search fast.
+    rb"(?<=\x04...).{9}\0\0\0"  # A data packet: its receiver index, and a little-endian counter below 2**40.
+    rb"|(?<=[\x01-\x03]...)(?:%b)\Z)" % _HANDSHAKE_BODY,  # Or a handshake packet that ends the batch.
+    re.DOTALL,
 )
-"""Matches at the second byte of the next packet in a GRO batch of data packets: either a data header with a counter
-below 2**40, or a final handshake packet. Starting with the literal zeros makes the search fast."""
+"""Matches at the second byte of the next packet in a GRO batch of data packets."""
 _UDP_HEADER = struct.Struct(">HHHH")
 """The UDP header: source port, destination port, length, checksum."""
 _CHECKSUM_OFFSET = 6
@@ -47,7 +52,6 @@ _MAX_SESSIONS = 1900
 """A filter has at most 4,096 instructions, and each session needs two."""
 _BUFFER_BYTES = 1 << 20
 _MAX_PACKETS_PER_READ = 512
-"""Packets per socket and call of `received`."""
 
 # Instructions of a socket filter (linux/bpf_common.h). Each is its code, two jumps (if true, if false) and an operand.
 _SKIP_IPV4_HEADER = (0xB1, 0, 0, 0)
@@ -58,7 +62,7 @@ _ACCEPT = (0x06, 0, 0, 0x40000)
 
 
 class WireGuardPort:
-    """Implements the protocol in `smeg/relaying/port.py`. `is_usable` is False if raw sockets are not permitted."""
+    """The raw sockets and the nftables offload of one port. `smeg/relaying/port.py` documents the methods."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -93,6 +97,7 @@ class WireGuardPort:
 
     def set_session_filter(self, sessions: Collection[int]) -> None:
         """Set the receiver indices whose data packets pass the filter. If they do not fit, all data packets pass."""
+        # BPF loads words as big-endian, but a receiver index is little-endian.
         indices = [int.from_bytes(number.to_bytes(4, "little")) for number in sessions]
         for each in self._sockets.values():
             try:

@@ -54,23 +54,13 @@ def choose_program(program: str) -> str:
 
 def installed_programs() -> list[str]:
     """The paths in search order. Runs `--version` on each `wireguard`, because that may be an unrelated tool."""
-    path = os.pathsep.join([BUNDLED_FOLDER, os.environ.get("PATH", os.defpath), *EXTRA_FOLDERS])
-    candidates = [
-        str(Path(directory, name))
-        for directory in path.split(os.pathsep)
-        for name in NAMES
-        if directory.startswith("/")
-    ]
+    folders = [BUNDLED_FOLDER, *os.environ.get("PATH", os.defpath).split(os.pathsep), *EXTRA_FOLDERS]
+    candidates = (str(Path(folder, name)) for folder in folders if folder.startswith("/") for name in NAMES)
     by_real_path: dict[str, str] = {}
-    for candidate in candidates:
-        if shutil.which(candidate):
-            # A symbolic link such as /bin may lead to the same executable twice.
-            by_real_path.setdefault(os.path.realpath(candidate), candidate)
-    return [
-        candidate
-        for candidate in by_real_path.values()
-        if Path(candidate).name == DEFAULT_NAME or query_version(candidate)
-    ]
+    for path in filter(shutil.which, candidates):
+        # A symbolic link such as /bin may lead to the same executable twice.
+        by_real_path.setdefault(os.path.realpath(path), path)
+    return [path for path in by_real_path.values() if Path(path).name == DEFAULT_NAME or query_version(path)]
 
 
 def query_version(program: str, user: User | None = None, descriptors: Sequence[int] = ()) -> Version | None:

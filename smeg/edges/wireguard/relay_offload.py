@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import cache, cached_property
 from ipaddress import ip_address
 
@@ -64,9 +64,8 @@ class RelayOffload:
         if not routes:
             self.close()
             return frozenset()
-        uses_gro = {
-            link: link.index != _LOOPBACK_INDEX and may_coalesce(link.name, self._socket_uses_gro) for link in links
-        }
+        real_links = {link for link in links if link.index != _LOOPBACK_INDEX}
+        uses_gro = {link: link in real_links and may_coalesce(link.name, self._socket_uses_gro) for link in links}
         wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
         nft_error = self._write(relay_rules.for_old_nft(wanted) if self._nft_is_old else wanted)
         if nft_error:
@@ -124,23 +123,31 @@ def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route]
     @cache
     def route_to(to: Endpoint) -> Route | None:
         """None if WireGuard's packets do not leave this host directly, for example if the route leads into a mesh."""
-        with suppress(LocalError, ValueError):
+        try:
             local = source_address(to, local_address_for[to]) if local_address_for.get(to) else None
-            if (hop := ip.next_hop(ip_address(to.host), local)) and (source := local or source_address(to)):
-                link = link_at(hop.index)
-                # An unprintable interface name cannot be written in a rule.
-                if link.name != "lo" and not link.name.startswith(MESH_PREFIX) and link.name.isprintable():
-                    return Route(link, hop.neighbour, source, min(hop.mtu or link.mtu, link.mtu))
-        return None
+            hop = ip.next_hop(ip_address(to.host), local)
+            source = local or source_address(to)
+            if hop is None or source is None:
+                return None
+            link = link_at(hop.index)
+        except (LocalError, ValueError):  # There is no route, or `to` is not a literal address.
+            return None
+        is_underlay = link.name != "lo" and not link.name.startswith(MESH_PREFIX)
+        if not is_underlay or not link.name.isprintable():  # A rule cannot contain an unprintable name.
+            return None
+        return Route(link, hop.neighbour, source, min(hop.mtu or link.mtu, link.mtu))
 
     routes: dict[Flow, Route] = {}
     links: set[Link] = set()
     for flow in flows:
-        # Packets from `LOCALHOST` come from the proxy for WireGuard over TCP.
-        is_over_tcp = flow.source.host == LOCALHOST
-        reverse = None if is_over_tcp else route_to(flow.source)
         forward = route_to(flow.to)
-        if (is_over_tcp or reverse) and forward and (":" in flow.source.host) == (":" in flow.to.host):
-            links.add(reverse.link if reverse else link_at(_LOOPBACK_INDEX))
+        changes_ip_version = (":" in flow.source.host) != (":" in flow.to.host)
+        if forward is None or changes_ip_version:
+            continue
+        if flow.source.host == LOCALHOST:  # The proxy for WireGuard over TCP.
+            links.add(link_at(_LOOPBACK_INDEX))
+            routes[flow] = forward
+        elif reverse := route_to(flow.source):
+            links.add(reverse.link)
             routes[flow] = forward
     return routes, links

@@ -4,14 +4,14 @@ On ingress, a verdict map takes the source endpoint and the WireGuard receiver i
 chain. The chain rewrites addresses and ports, and uses `fwd`, which bypasses routing, conntrack and other firewalls.
 
 GRO (`gro.py`) may coalesce one sender's packets for different receivers into a batch, of which the rules see only the
-first header. Links without GRO use the chain `separate`, which forwards everything. Links with GRO use the chain
-`joined`, which forwards only two kinds of datagram, and leaves the others to the daemon:
+first header. Links without GRO use `_NO_GRO_CHAIN`, which forwards everything. Links with GRO use `_GRO_CHAIN`, which
+forwards only two kinds of datagram, and leaves the others to the daemon:
 
 - Those too short to hold two data packets, such as tunnelled TCP ACKs.
-- Those of a bulk flow (maps `transfers4` and `transfers6`) whose length is a multiple of the flow's packet size.
+- Those of a bulk flow (a long run of equally large packets) whose length is a multiple of the flow's packet size.
 
 A packet of the same size for another receiver can hide inside a bulk flow's batch, and is then misdelivered. As soon as
-a batch starts with such a packet, the sender is put into the set `mixed4` or `mixed6`, which suspends its offload.
+a batch starts with such a packet, the sender is put into `_SUSPENDED_SET`, which suspends its offload.
 """
 
 from __future__ import annotations
@@ -28,13 +28,14 @@ from smeg.relaying.local_addresses import DEFAULT_SOURCE
 from smeg.relaying.table import MIN_DATA_BYTES, Flow
 
 MIXED_MILLISECONDS = 500
-"""How long a sender's offload stays suspended (the sets `mixed4` and `mixed6`)."""
+"""How long a sender's offload stays suspended after it has mixed packets for several receivers."""
+_NO_GRO_CHAIN, _GRO_CHAIN = "separate", "joined"
+_FLOW_MAP, _BULK_FLOW_MAP, _SUSPENDED_SET = "flows", "transfers", "mixed"  # Each name is followed by an IP version.
 _UDP_HEADER_BYTES = 8
 _IP_HEADER_BYTES = {4: 20, 6: 40}
 _LONGEST_DATAGRAM_BYTES = 65535
 _TWO_PACKETS_BYTES = 2 * (MIN_DATA_BYTES + 32)
 """The minimum length of two data packets with a payload. WireGuard pads an IP packet to at least 32 bytes."""
-_SENDER_TYPES = {4: "type ipv4_addr . inet_service", 6: "type ipv6_addr . inet_service"}
 _IP_KEYWORD = {4: "ip", 6: "ip6"}
 _ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
 """Matches a map element in `nft list` output, or the comment that `for_old_nft` writes in its place."""
@@ -43,12 +44,22 @@ _FORWARD_RULE = re.compile(r"daddr set (\S+) udp dport set (\d+) ip6? saddr set 
 
 
 class Route(Struct, frozen=True):
-    """The egress route to an endpoint."""
-
     link: Link
     neighbour: IPv4Address | IPv6Address
     source: IPv4Address | IPv6Address
     mtu: int
+
+
+class _Element(Struct, frozen=True):
+    """Identifies an element of `_FLOW_MAP` or `_BULK_FLOW_MAP`."""
+
+    map: str
+    sender: Endpoint
+    receiver_index: str | None = None
+
+    def key(self) -> str:
+        sender = f"{self.sender.host} . {self.sender.port}"
+        return sender if self.receiver_index is None else f"{sender} . {self.receiver_index}"
 
 
 class Ruleset(Struct, frozen=True):
@@ -56,8 +67,8 @@ class Ruleset(Struct, frozen=True):
     """The ingress links, and whether each uses GRO."""
     chains: Mapping[str, tuple[str, ...]]
     """The rules by chain name. A chain comes after the chains that it jumps to."""
-    elements: Mapping[tuple[str, str], str]
-    """The target chain, by map name and key."""
+    elements: Mapping[_Element, str]
+    """The target chain of each map element."""
     by_sender: bool = False
     """Whether map keys omit the receiver index (`for_old_nft`)."""
 
@@ -68,18 +79,19 @@ EMPTY_RULESET = Ruleset({}, {}, {})
 def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Ruleset:
     """The rules that forward these flows from the local UDP port `port`. They arrive on `links`."""
     chains: dict[str, tuple[str, ...]] = {}
-    elements: dict[tuple[str, str], str] = {}
+    elements: dict[_Element, str] = {}
     bulk_flows: dict[Endpoint, list[Flow]] = {}
     for flow, route in routes.items():
         chain = _chain_name("to", flow.to)
         chains[chain] = _receiver_rules(port, flow.to, route, links)
-        elements[f"flows{_ip_version(flow.source)}", f"{_map_key(flow.source)} . {_receiver_index(flow)}"] = chain
+        elements[_Element(_FLOW_MAP, flow.source, _receiver_index(flow))] = chain
         headers = _IP_HEADER_BYTES[_ip_version(flow.to)] + _UDP_HEADER_BYTES
         if any(links.values()) and 0 < flow.packet_bytes <= route.mtu - headers:
             bulk_flows.setdefault(flow.source, []).append(flow)
     for sender, flows in bulk_flows.items():
-        chain = elements[f"transfers{_ip_version(sender)}", _map_key(sender)] = _chain_name("transfer", sender)
+        chain = _chain_name("transfer", sender)
         chains[chain] = _bulk_flow_rules(port, flows, routes[flows[0]])
+        elements[_Element(_BULK_FLOW_MAP, sender)] = chain
     return Ruleset(links, chains, elements)
 
 
@@ -94,7 +106,7 @@ def _bulk_flow_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, .
     """The rules for one sender's bulk `flows`, which share a receiver and a packet size. `accept` skips the offload."""
     first = flows[0]
     size, version = first.packet_bytes, _ip_version(first.source)
-    sender, suspended = f"{_IP_KEYWORD[version]} saddr . udp sport", f"@mixed{version}"
+    sender, suspended = f"{_IP_KEYWORD[version]} saddr . udp sport", f"@{_SUSPENDED_SET}{version}"
     other_receiver = " ".join(sorted(f"@th,96,32 != {_receiver_index(flow)}" for flow in flows))
     multiples = range(_UDP_HEADER_BYTES + size, _LONGEST_DATAGRAM_BYTES + 1, size)
     return (
@@ -117,16 +129,13 @@ def _forward_rule(port: int, to: Endpoint, route: Route) -> str:
 def for_old_nft(ruleset: Ruleset) -> Ruleset:
     """Convert a ruleset for an old nft, whose map keys cannot contain the receiver index (a raw payload expression).
     The maps then lead to one chain per sender, which compares that sender's receiver indices in turn."""
-    senders: dict[str, list[str]] = {}
-    elements = {}
-    for (name, key), target in sorted(ruleset.elements.items()):
-        if not name.startswith("flows"):
-            elements[name, key] = target
-            continue
-        host, port, index = key.split(" . ")
-        chain = elements[name, f"{host} . {port}"] = _chain_name("sender", Endpoint(host, int(port)))
-        senders.setdefault(chain, []).append(f'@th,96,32 {index} goto {target} comment "for {key} : goto {target}"')
-    chains = {**ruleset.chains, **{chain: tuple(rules) for chain, rules in senders.items()}}
+    chains = dict(ruleset.chains)
+    elements = {each: chain for each, chain in ruleset.elements.items() if each.map == _BULK_FLOW_MAP}
+    for flow in sorted(ruleset.elements.keys() - elements.keys(), key=_Element.key):
+        chain, goto = _chain_name("sender", flow.sender), f"goto {ruleset.elements[flow]}"
+        rule = f'@th,96,32 {flow.receiver_index} {goto} comment "for {flow.key()} : {goto}"'
+        chains[chain] = (*chains.get(chain, ()), rule)
+        elements[_Element(_FLOW_MAP, flow.sender)] = chain
     return Ruleset(ruleset.links, chains, elements, by_sender=True)
 
 
@@ -153,10 +162,6 @@ def _chain_name(kind: str, endpoint: Endpoint) -> str:
     return f"{kind}-{endpoint.host.replace(':', '_')}-{endpoint.port}"
 
 
-def _map_key(endpoint: Endpoint) -> str:
-    return f"{endpoint.host} . {endpoint.port}"
-
-
 def _receiver_index(flow: Flow) -> str:
     # nftables compares octets as if they were one number in network byte order.
     return f"{int.from_bytes(flow.session.to_bytes(4, 'little'), 'big'):#010x}"
@@ -164,57 +169,61 @@ def _receiver_index(flow: Flow) -> str:
 
 def table_text(table: str, port: int, wanted: Ruleset) -> str:
     """A script for `nft -f` that creates the table."""
+    lines = [f"table netdev {table} {{", *_maps_and_entry_chains(port, wanted.by_sender)]
+    for link in sorted(wanted.links, key=lambda link: link.index):
+        hook = f'type filter hook ingress device "{link.name}" priority -500; policy accept;'
+        entry_chain = _GRO_CHAIN if wanted.links[link] else _NO_GRO_CHAIN
+        lines += [f"chain from-{link.index} {{", hook, f"goto {entry_chain}", "}"]
+    return "\n".join([*lines, "}", changes_text(table, EMPTY_RULESET, wanted)])
+
+
+def _maps_and_entry_chains(port: int, by_sender: bool) -> Iterator[str]:
     # Match only local destinations, and no fragments: those lack the UDP and WireGuard headers.
     data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
     unfragmented = {4: f"ip frag-off & 0x3fff == 0 {data}", 6: f"ip6 nexthdr udp {data}"}
-    sets, no_gro_rules, gro_rules = [], [], [f"udp length < {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES} goto separate"]
+    no_gro_rules = []
+    gro_rules = [f"udp length < {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES} goto {_NO_GRO_CHAIN}"]
     for version, ip in _IP_KEYWORD.items():
-        sender, sender_type = f"{ip} saddr . udp sport", _SENDER_TYPES[version]
-        flow = sender if wanted.by_sender else f"{sender} . @th,96,32"
-        sets += [
-            f"map flows{version} {{ {sender_type if wanted.by_sender else f'typeof {flow}'} : verdict; }}",
-            f"map transfers{version} {{ {sender_type} : verdict; }}",
-            f"set mixed{version} {{ {sender_type}; flags dynamic, timeout; timeout {MIXED_MILLISECONDS}ms; }}",
-        ]
-        no_gro_rules += [f"{unfragmented[version]} {flow} vmap @flows{version}"]
-        gro_rules += [f"{unfragmented[version]} {sender} vmap @transfers{version}"]
-    lines = [*sets, "chain separate {", *no_gro_rules, "}", "chain joined {", *gro_rules, "}"]
-    for link in sorted(wanted.links, key=lambda link: link.index):
-        hook = f'type filter hook ingress device "{link.name}" priority -500; policy accept;'
-        lines += [f"chain from-{link.index} {{", hook, f"goto {'joined' if wanted.links[link] else 'separate'}", "}"]
-    return "\n".join([f"table netdev {table} {{", *lines, "}", changes_text(table, EMPTY_RULESET, wanted)])
+        sender, sender_type = f"{ip} saddr . udp sport", f"type ipv{version}_addr . inet_service"
+        flow = sender if by_sender else f"{sender} . @th,96,32"
+        flow_type = sender_type if by_sender else f"typeof {flow}"
+        yield f"map {_FLOW_MAP}{version} {{ {flow_type} : verdict; }}"
+        yield f"map {_BULK_FLOW_MAP}{version} {{ {sender_type} : verdict; }}"
+        expiry = f"flags dynamic, timeout; timeout {MIXED_MILLISECONDS}ms;"
+        yield f"set {_SUSPENDED_SET}{version} {{ {sender_type}; {expiry} }}"
+        no_gro_rules.append(f"{unfragmented[version]} {flow} vmap @{_FLOW_MAP}{version}")
+        gro_rules.append(f"{unfragmented[version]} {sender} vmap @{_BULK_FLOW_MAP}{version}")
+    yield from (f"chain {_NO_GRO_CHAIN} {{", *no_gro_rules, "}", f"chain {_GRO_CHAIN} {{", *gro_rules, "}")
 
 
 def changes_text(table: str, written: Ruleset, wanted: Ruleset) -> str:
     """A script for `nft -f` that turns `written` into `wanted`. Both must have the same links."""
-    removed = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
-    added = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}
+    removed = {each: each.key() for each, chain in written.elements.items() if wanted.elements.get(each) != chain}
+    added = {each: chain for each, chain in wanted.elements.items() if written.elements.get(each) != chain}
     lines = [*_element_commands("delete", table, removed)]
     for chain, rules in wanted.chains.items():
         if written.chains.get(chain) != rules:
             lines += [f"add chain netdev {table} {chain}", f"flush chain netdev {table} {chain}"]
             lines += [f"add rule netdev {table} {chain} {rule}" for rule in rules]
-    lines += _element_commands("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in added.items()))
+    lines += _element_commands("add", table, {each: f"{each.key()} : goto {chain}" for each, chain in added.items()})
     lines += _resume_offload_commands(table, written, wanted)
-    lines += [
-        f"delete chain netdev {table} {each}" for each in reversed([*written.chains]) if each not in wanted.chains
-    ]
+    unused = (chain for chain in reversed([*written.chains]) if chain not in wanted.chains)
+    lines += (f"delete chain netdev {table} {chain}" for chain in unused)
     return "".join(f"{line}\n" for line in lines)
 
 
 def _resume_offload_commands(table: str, written: Ruleset, wanted: Ruleset) -> Iterator[str]:
     """Commands that resume the offload for senders whose bulk flow has changed, because the new flow's own packets have
     suspended it. Each sender is added to its set first, because deleting a missing element fails."""
-    for (name, sender), chain in wanted.elements.items():
-        if name.startswith("transfers") and written.chains.get(chain) not in (None, wanted.chains[chain]):
-            suspended = name.replace("transfers", "mixed")
-            yield from (f"{command} element netdev {table} {suspended} {{ {sender} }}" for command in ("add", "delete"))
+    for element, chain in wanted.elements.items():
+        if element.map == _BULK_FLOW_MAP and written.chains.get(chain) not in (None, wanted.chains[chain]):
+            suspended = f"{_SUSPENDED_SET}{_ip_version(element.sender)} {{ {element.key()} }}"
+            yield from (f"{command} element netdev {table} {suspended}" for command in ("add", "delete"))
 
 
-def _element_commands(command: str, table: str, elements: Iterable[tuple[str, str]]) -> Iterator[str]:
-    """Commands that add or delete elements, each given with the name of its map."""
+def _element_commands(command: str, table: str, texts: Mapping[_Element, str]) -> Iterator[str]:
     by_map: dict[str, list[str]] = {}
-    for name, element in elements:
-        by_map.setdefault(name, []).append(element)
+    for element, text in texts.items():
+        by_map.setdefault(f"{element.map}{_ip_version(element.sender)}", []).append(text)
     for name, items in by_map.items():
         yield f"{command} element netdev {table} {name} {{ {', '.join(items)} }}"

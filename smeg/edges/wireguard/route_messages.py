@@ -1,4 +1,7 @@
-"""Encodes and decodes rtnetlink messages about addresses, routes and policy routing rules, using pyroute2."""
+"""Encodes and decodes rtnetlink messages about addresses, routes and policy routing rules, using pyroute2.
+
+`DIRECT_MARK` is the fwmark on WireGuard's own packets. An `unmarked` rule is `not fwmark DIRECT_MARK`, as in wg-quick.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +9,7 @@ from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface, ip
 from socket import AF_INET
 
 from pyroute2.netlink import nlmsg, rtnl
-from pyroute2.netlink.rtnl.fibmsg import (
-    FR_ACT_BLACKHOLE,
-    FR_ACT_GOTO,
-    FR_ACT_NOP,
-    FR_ACT_PROHIBIT,
-    FR_ACT_TO_TBL,
-    FR_ACT_UNREACHABLE,
-    fibmsg,
-)
+from pyroute2.netlink.rtnl import fibmsg
 from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
@@ -35,9 +30,9 @@ _KINDS: dict[int, RouteKind] = {rtnl.rt_type["local"]: "local", rtnl.rt_type["un
 _FIB_RULE_INVERT = 2
 _OTHER_SELECTORS = ("oifname", "tun_id", "l3mdev", "sport_range")
 _REFUSALS: dict[int, Refusal] = {
-    FR_ACT_BLACKHOLE: "blackhole",
-    FR_ACT_UNREACHABLE: "unreachable",
-    FR_ACT_PROHIBIT: "prohibit",
+    fibmsg.FR_ACT_BLACKHOLE: "blackhole",
+    fibmsg.FR_ACT_UNREACHABLE: "unreachable",
+    fibmsg.FR_ACT_PROHIBIT: "prohibit",
 }
 _ALL_BITS = 0xFFFFFFFF
 
@@ -90,12 +85,12 @@ def decode_own_route(route: nlmsg) -> KernelRoute:
     address = route.get("dst", "0.0.0.0" if route["family"] == AF_INET else "::")
     kind = _KINDS.get(route["type"], "unicast")
     return KernelRoute(
-        route.get("table"),
-        ip_network(f"{address}/{route['dst_len']}"),
-        0 if kind == "unreachable" else route.get("oif", 0),
-        route.get("priority", 0),
-        route.get(("metrics", "mtu"), 0),
-        kind,
+        table=route.get("table"),
+        prefix=ip_network(f"{address}/{route['dst_len']}"),
+        index=0 if kind == "unreachable" else route.get("oif", 0),
+        metric=route.get("priority", 0),
+        mtu=route.get(("metrics", "mtu"), 0),
+        kind=kind,
     )
 
 
@@ -103,14 +98,14 @@ def rule_message(rule: RoutingRule) -> nlmsg:
     source, _, source_length = rule.source.partition("/")
     destination, _, destination_length = rule.destination.partition("/")
     mark = DIRECT_MARK if rule.unmarked else rule.mark
-    actions = ((rule.table, FR_ACT_TO_TBL), (rule.goto, FR_ACT_GOTO), (rule.refuses, FR_ACT_UNREACHABLE))
+    actions = {fibmsg.FR_ACT_TO_TBL: rule.table, fibmsg.FR_ACT_GOTO: rule.goto, fibmsg.FR_ACT_UNREACHABLE: rule.refuses}
     return message(
-        fibmsg,
+        fibmsg.fibmsg,
         family=FAMILIES[rule.family],
         src_len=int(source_length or 0),
         dst_len=int(destination_length or 0),
         tos=rule.tos,
-        action=next((action for is_set, action in actions if is_set), FR_ACT_NOP),
+        action=next((action for action, is_set in actions.items() if is_set), fibmsg.FR_ACT_NOP),
         flags=_FIB_RULE_INVERT if rule.unmarked else 0,
         FRA_PRIORITY=rule.priority,
         FRA_PROTOCOL=PROTOCOL,
@@ -134,9 +129,9 @@ def decode_rule(rule: nlmsg) -> RoutingRule:
     suppress = rule.get("suppress_prefixlen", _ALL_BITS)
     return RoutingRule(
         priority=rule.get("priority", 0),
-        table=rule.get("table") if rule["action"] == FR_ACT_TO_TBL else 0,
+        table=rule.get("table") if rule["action"] == fibmsg.FR_ACT_TO_TBL else 0,
         goto=rule.get("goto", 0),
-        refuses=rule["action"] == FR_ACT_UNREACHABLE,
+        refuses=rule["action"] == fibmsg.FR_ACT_UNREACHABLE,
         suppress=ANY if suppress == _ALL_BITS else suppress,
         family=4 if rule["family"] == AF_INET else 6,
         source=f"{ip_address(rule.get('src'))}/{rule['src_len']}" if rule["src_len"] else "",
@@ -154,10 +149,10 @@ def decode_rule(rule: nlmsg) -> RoutingRule:
 def decode_foreign_rule(rule: nlmsg) -> ForeignRule:
     parsed = decode_rule(rule)
     return ForeignRule(
-        parsed.priority,
-        parsed.table,
-        _REFUSALS.get(rule["action"]),
-        parsed.suppress,
+        priority=parsed.priority,
+        table=parsed.table,
+        refusal=_REFUSALS.get(rule["action"]),
+        suppress=parsed.suppress,
         is_inverted=bool(rule["flags"] & _FIB_RULE_INVERT),
         source=ip_network(parsed.source, strict=False) if parsed.source else None,
         destination=ip_network(parsed.destination, strict=False) if parsed.destination else None,

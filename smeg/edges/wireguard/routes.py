@@ -134,13 +134,7 @@ def prefixes_by_table(index: int, routes: Sequence[KernelRoute]) -> dict[Table, 
 
 
 def _table_id(table: Table, index: int) -> int:
-    match table:
-        case Table.MAIN:
-            return MAIN_TABLE
-        case Table.UNMARKED:
-            return UNMARKED_TABLE
-        case Table.OWN:
-            return own_table(index)
+    return {Table.MAIN: MAIN_TABLE, Table.UNMARKED: UNMARKED_TABLE, Table.OWN: own_table(index)}[table]
 
 
 def _prefix(route: KernelRoute) -> IPv6Network:

@@ -20,19 +20,9 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
+from smeg.edges.wireguard import route_messages as codec
 from smeg.edges.wireguard.errors import GONE_ERRNOS, device_gone, ipv6_disabled, translate_errors
-from smeg.edges.wireguard.route_messages import (
-    FAMILIES,
-    address_message,
-    decode_address,
-    decode_foreign_rule,
-    decode_own_route,
-    decode_rule,
-    message,
-    new_route_message,
-    route_message,
-    rule_message,
-)
+from smeg.edges.wireguard.route_messages import FAMILIES, message
 from smeg.model.host_setup.kernel_routing import PROTOCOL, ForeignRule, KernelRoute, RoutingRule
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import NO_POLICY_ROUTING
@@ -92,8 +82,7 @@ class RouteSocket:
 
     def link(self, name: str) -> Link:
         """Raises `LocalError` with code `device-gone` if there is none of this name."""
-        link = self.find_link(name)
-        if link is None:
+        if (link := self.find_link(name)) is None:
             raise device_gone(name)
         return link
 
@@ -125,10 +114,9 @@ class RouteSocket:
             with translate_errors("set the MTU", name):
                 self._request(rtnl.RTM_NEWLINK, CHANGE, message(ifinfmsg, index=link.index, IFLA_MTU=mtu))
         if not link.up:
+            set_up = message(ifinfmsg, index=link.index, flags=IFF_UP, change=IFF_UP)
             with translate_errors("bring up the interface", name):
-                self._request(
-                    rtnl.RTM_NEWLINK, CHANGE, message(ifinfmsg, index=link.index, flags=IFF_UP, change=IFF_UP)
-                )
+                self._request(rtnl.RTM_NEWLINK, CHANGE, set_up)
 
     # Addresses.
 
@@ -145,7 +133,7 @@ class RouteSocket:
         subject = f"interface {index}" if index else "the kernel"
         with translate_errors("read the addresses", subject, ignored=GONE_ERRNOS):
             replies = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=family, index=index))
-            return [(each["index"], decode_address(each)) for each in replies if each["family"] == family]
+            return [(each["index"], codec.decode_address(each)) for each in replies if each["family"] == family]
         return []
 
     def add_address(self, link: Link, address: IPv4Interface | IPv6Interface) -> None:
@@ -153,11 +141,11 @@ class RouteSocket:
             check_ipv6(link.name)
         codes = {errno.EACCES: "ipv6-disabled"}
         with translate_errors(f"add the address {address}", link.name, codes, ignored=(errno.EEXIST,)):
-            self._request(rtnl.RTM_NEWADDR, CREATE, address_message(link.index, address))
+            self._request(rtnl.RTM_NEWADDR, CREATE, codec.address_message(link.index, address))
 
     def remove_address(self, link: Link, address: IPv4Interface | IPv6Interface) -> None:
         with translate_errors(f"remove the address {address}", link.name, ignored=(errno.EADDRNOTAVAIL,)):
-            self._request(rtnl.RTM_DELADDR, CHANGE, address_message(link.index, address))
+            self._request(rtnl.RTM_DELADDR, CHANGE, codec.address_message(link.index, address))
 
     # Routes.
 
@@ -166,33 +154,26 @@ class RouteSocket:
         with translate_errors("read the routes", "the kernel"):
             replies = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
         own = (each for each in replies if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL))
-        return list(map(decode_own_route, own))
+        return list(map(codec.decode_own_route, own))
 
     def add_route(self, route: KernelRoute, interface: str) -> None:
         """`interface` is the name for error messages."""
         with translate_errors(f"add the route {route.prefix}", interface, ignored=(errno.EEXIST,)):
-            self._request(rtnl.RTM_NEWROUTE, APPEND, new_route_message(route))
+            self._request(rtnl.RTM_NEWROUTE, APPEND, codec.new_route_message(route))
 
     def remove_route(self, route: KernelRoute) -> None:
         with translate_errors(f"remove the route {route.prefix}", "the kernel", ignored=(errno.ESRCH, errno.ENODEV)):
-            self._request(rtnl.RTM_DELROUTE, CHANGE, route_message(route))
+            self._request(rtnl.RTM_DELROUTE, CHANGE, codec.route_message(route))
 
     def next_hop(
         self, address: IPv4Address | IPv6Address, source: IPv4Address | IPv6Address | None = None
     ) -> NextHop | None:
         """Look up the route for WireGuard's own (marked) packets. None unless it is a plain unicast route. Raises
         `LocalError` if there is no route. `source` matters for policy routing."""
-        family = AF_INET if address.version == 4 else AF_INET6
         without_zone = str(address).partition("%")[0]
+        to_fields = {"dst_len": address.max_prefixlen, "RTA_DST": without_zone}
         source_fields = {} if source is None else {"src_len": source.max_prefixlen, "RTA_SRC": str(source)}
-        query = message(
-            rtmsg,
-            family=family,
-            dst_len=address.max_prefixlen,
-            RTA_DST=without_zone,
-            RTA_MARK=DIRECT_MARK,
-            **source_fields,
-        )
+        query = message(rtmsg, family=FAMILIES[address.version], **to_fields, RTA_MARK=DIRECT_MARK, **source_fields)
         with translate_errors("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
         if route["type"] != _UNICAST or not route.get("oif") or route.get("via") or route.get("encap_type"):
@@ -204,14 +185,15 @@ class RouteSocket:
 
     def rules(self, family: int = 6) -> list[RoutingRule] | None:
         """smegmesh's routing rules. None if the kernel has no policy routing."""
-        found = self._all_rules(family)
-        return None if found is None else [decode_rule(each) for each in found if each.get("protocol") == PROTOCOL]
+        if (found := self._all_rules(family)) is None:
+            return None
+        return [codec.decode_rule(each) for each in found if each.get("protocol") == PROTOCOL]
 
     def foreign_rules(self, family: int) -> list[ForeignRule] | None:
         """The foreign routing rules, including the kernel's, in order. None if the kernel has no policy routing."""
         if (found := self._all_rules(family)) is None:
             return None
-        return [decode_foreign_rule(each) for each in found if each.get("protocol") != PROTOCOL]
+        return [codec.decode_foreign_rule(each) for each in found if each.get("protocol") != PROTOCOL]
 
     def _all_rules(self, family: int) -> list[nlmsg] | None:
         with translate_errors("read the routing rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):
@@ -228,11 +210,11 @@ class RouteSocket:
 
     def add_rule(self, rule: RoutingRule) -> None:
         with translate_errors(f"add the routing rule {rule.priority}", "policy routing", ignored=(errno.EEXIST,)):
-            self._request(rtnl.RTM_NEWRULE, CREATE, rule_message(rule))
+            self._request(rtnl.RTM_NEWRULE, CREATE, codec.rule_message(rule))
 
     def remove_rule(self, rule: RoutingRule) -> None:
         with translate_errors(f"remove the routing rule {rule.priority}", "policy routing", ignored=(errno.ENOENT,)):
-            self._request(rtnl.RTM_DELRULE, CHANGE, rule_message(rule))
+            self._request(rtnl.RTM_DELRULE, CHANGE, codec.rule_message(rule))
 
 
 def check_ipv6(name: str) -> None:

@@ -52,8 +52,6 @@ class UapiDevice(Struct, frozen=True):
 
 
 class _PeerFields(Struct):
-    """One peer while its lines are being read."""
-
     prefixes: list[IPv6Network]
     endpoint: Endpoint | None = None
     keepalive: int = 0
@@ -98,8 +96,7 @@ def render_peers(operations: Iterable[SetPeer | RemovePeer]) -> bytes:
 def parse_status(response: bytes) -> int:
     """The errno (0 or positive) at the end of a response. Raises `LocalError` with code `uapi-garbled`."""
     with _translate_parse_errors():
-        lines = response.decode("ascii").rstrip("\n").split("\n")
-        return _parse_errno(lines[-1])
+        return _parse_errno(response.decode("ascii").rstrip("\n").split("\n")[-1])
 
 
 def parse_get(response: bytes, now: float) -> UapiDevice:
@@ -258,12 +255,6 @@ def _parse_key(text: str) -> bytes:
     return key
 
 
-def _derive_public_key(text: str) -> bytes:
-    """The public key for a private key; empty for all zeros, which stand for no key."""
-    private = _parse_key(text)
-    return x25519_public(Secret(private)) if any(private) else b""
-
-
 def _split_lines(lines: Iterable[str]) -> Iterator[tuple[str, str]]:
     for line in lines:
         key, equals, value = line.partition("=")
@@ -278,7 +269,8 @@ def _parse_device_lines(text: str) -> tuple[bytes, int, int]:
     for key, value in _split_lines(text.split("\n")[1:]):
         match key:
             case "private_key":
-                public_key = _derive_public_key(value)
+                private_key = _parse_key(value)  # All zeros stand for no key.
+                public_key = x25519_public(Secret(private_key)) if any(private_key) else b""
             case "own_public_key":
                 public_key = _parse_key(value)
             case "listen_port":
@@ -293,28 +285,25 @@ def _parse_peer(text: str) -> tuple[WgPeer, _PeerFields]:
     public_key, *lines = text.split("\n")
     fields = _PeerFields([])
     for key, value in _split_lines(lines):
-        _apply_peer_line(fields, key, value)
-    return _build_peer(_parse_key(public_key), fields), fields
-
-
-def _apply_peer_line(fields: _PeerFields, key: str, value: str) -> None:
-    match key:
-        case "endpoint":
-            fields.endpoint = _parse_endpoint(value)
-        case "allowed_ip":
-            fields.prefixes.append(_parse_prefix(value))
-        case "persistent_keepalive_interval":
-            fields.keepalive = _parse_number(value, 0xFFFF)
-        case "preshared_key":
-            fields.preshared = decode_preshared_key(_parse_key(value))
-        case "last_handshake_time_sec":
-            fields.handshake_ns += _parse_number(value, 1 << 40) * 1_000_000_000
-        case "last_handshake_time_nsec":
-            fields.handshake_ns += _parse_number(value, 999_999_999)
-        case "rx_bytes":
-            fields.received = _parse_number(value, (1 << 64) - 1)
-        case "tx_bytes":
-            fields.sent = _parse_number(value, (1 << 64) - 1)
+        match key:
+            case "endpoint":
+                fields.endpoint = _parse_endpoint(value)
+            case "allowed_ip":
+                fields.prefixes.append(_parse_prefix(value))
+            case "persistent_keepalive_interval":
+                fields.keepalive = _parse_number(value, 0xFFFF)
+            case "preshared_key":
+                fields.preshared = decode_preshared_key(_parse_key(value))
+            case "last_handshake_time_sec":
+                fields.handshake_ns += _parse_number(value, 1 << 40) * 1_000_000_000
+            case "last_handshake_time_nsec":
+                fields.handshake_ns += _parse_number(value, 999_999_999)
+            case "rx_bytes":
+                fields.received = _parse_number(value, (1 << 64) - 1)
+            case "tx_bytes":
+                fields.sent = _parse_number(value, (1 << 64) - 1)
+    allowed_ips = tuple(sorted(fields.prefixes))
+    return WgPeer(_parse_key(public_key), allowed_ips, fields.endpoint, fields.keepalive, fields.preshared), fields
 
 
 _parse_prefix = lru_cache(maxsize=_MAX_CACHED)(ipv4.read)
@@ -330,10 +319,6 @@ def _parse_endpoint(text: str) -> Endpoint:
     if (address.version == 6) != bracketed:
         raise ValueError("only an IPv6 endpoint has brackets, and it needs them")
     return Endpoint(str(address), _parse_number(port, 0xFFFF))
-
-
-def _build_peer(key: bytes, fields: _PeerFields) -> WgPeer:
-    return WgPeer(key, tuple(sorted(fields.prefixes)), fields.endpoint, fields.keepalive, fields.preshared)
 
 
 def _build_stats(fields: _PeerFields, now: float) -> PeerStats:

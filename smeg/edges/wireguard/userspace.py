@@ -16,23 +16,13 @@ from collections.abc import Callable, Mapping
 
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
+from smeg.edges.wireguard import uapi
 from smeg.edges.wireguard.errors import device_gone, error_for_errno, interface_taken, port_in_use
 from smeg.edges.wireguard.host_backend import HostBackend, check_key
 from smeg.edges.wireguard.launching import launch, rerun_for_error
 from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, choose_program
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
-from smeg.edges.wireguard.uapi import (
-    DeviceReader,
-    UapiDevice,
-    UapiSocket,
-    UapiTimeoutError,
-    parse_get,
-    render_key,
-    render_mark,
-    render_peers,
-    render_port,
-    uapi_socket,
-)
+from smeg.edges.wireguard.uapi import DeviceReader, UapiDevice, UapiSocket, UapiTimeoutError, uapi_socket
 from smeg.edges.wireguard.version_check import running_version, version_text
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import DIRECT_MARK, InterfaceSpec, InterfaceState, PeerStats, RemovePeer, SetPeer
@@ -84,7 +74,7 @@ class UserspaceBackend(HostBackend):
         socket = uapi_socket(spec.name)
         try:
             response, pid = socket.identify()
-            public_key = parse_get(response, time.time()).public_key
+            public_key = uapi.parse_get(response, time.time()).public_key
         except LocalError as error:
             raise interface_taken(spec.name, f"no WireGuard process answers for it: {error.problem.message}") from error
         check_key(spec, public_key)
@@ -100,17 +90,12 @@ class UserspaceBackend(HostBackend):
 
     def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
         device = self._read_device()
-        return replace(
-            state,
-            public_key=device.public_key,
-            listen_port=device.listen_port,
-            fwmark=device.fwmark,
-            peers=device.peers,
-        )
+        key, port = device.public_key, device.listen_port
+        return replace(state, public_key=key, listen_port=port, fwmark=device.fwmark, peers=device.peers)
 
     def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None:
         for start in range(0, len(operations), PEERS_PER_REQUEST):
-            self._set("set peers", render_peers(operations[start : start + PEERS_PER_REQUEST]))
+            self._set("set peers", uapi.render_peers(operations[start : start + PEERS_PER_REQUEST]))
 
     def _close_wireguard(self) -> None:
         try:
@@ -164,9 +149,9 @@ class UserspaceBackend(HostBackend):
         spec = interface.spec
         before = self._read_device()
         if before.public_key != x25519_public(spec.private_key):
-            self._set("set the key", render_key(spec.private_key))
+            self._set("set the key", uapi.render_key(spec.private_key))
         if before.fwmark != DIRECT_MARK:
-            self._set("set the mark", render_mark(DIRECT_MARK))
+            self._set("set the mark", uapi.render_mark(DIRECT_MARK))
         interface.ip.bring_up(spec.name, mtu)
         # The process binds its port when the kernel reports that the link is up. If a port is set before that, a
         # failure is not reported.
@@ -177,11 +162,11 @@ class UserspaceBackend(HostBackend):
 
     def _set_port(self, wanted: int, previous: int) -> None:
         spec, socket = self._require_open().spec, self._uapi()
-        error_number = socket.set(render_port(wanted))
+        error_number = socket.set(uapi.render_port(wanted))
         if error_number == 0:
             return
         # The process has closed the old port already, so open it again.
-        socket.set(render_port(previous))
+        socket.set(uapi.render_port(previous))
         if error_number == errno.EADDRINUSE:
             raise port_in_use(spec.name, wanted)
         raise error_for_errno(error_number, "set the port", spec.name)

@@ -13,16 +13,17 @@ _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 
 
 def slow_version(program: str, reported: Iterable[str]) -> tuple[str, bool]:
-    """Returns the oldest version in use if it is slow (or else ""), and whether a restart would start a fast one.
+    """Returns `(version, restart_helps)`. The version is empty unless a slow one is in use.
 
-    `reported` are the versions that run the daemon's interfaces. Without any, the installed version counts.
+    The oldest of the versions `reported` by running interfaces counts, or else that of the configured `program`.
     """
     newest_installed = query_version(choose_program(program))
     running = [(int(found[1]), int(found[2]), int(found[3])) for found in map(_VERSION.fullmatch, reported) if found]
     in_use = min(running, default=newest_installed)
     if in_use is None or in_use >= FIRST_BATCHING_VERSION:
         return "", False
-    return version_text(in_use), newest_installed is not None and newest_installed >= FIRST_BATCHING_VERSION
+    restart_helps = newest_installed is not None and newest_installed >= FIRST_BATCHING_VERSION
+    return version_text(in_use), restart_helps
 
 
 def version_text(found: Version | None) -> str:
