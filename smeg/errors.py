@@ -6,6 +6,8 @@ the network may raise no other exception. A `Problem` can be sent to other actor
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 
@@ -46,3 +48,12 @@ def set_in_configuration_error(key: str, what: str, otherwise: str = "") -> Loca
 
 class RemoteError(SmegError):
     """Received data is malformed, unauthorised or not acceptable now."""
+
+
+@contextmanager
+def suppress_codes(*codes: str) -> Iterator[None]:
+    try:
+        yield
+    except SmegError as error:
+        if error.problem.code not in codes:
+            raise

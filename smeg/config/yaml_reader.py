@@ -25,6 +25,7 @@ from smeg.config.yaml_nodes import (
 )
 
 DID_YOU_MEAN = "did you mean"
+_T = TypeVar("_T")
 Entries = dict[str, tuple[int, Node]]
 """The keys of a mapping, each with its line and its value."""
 
@@ -75,7 +76,7 @@ class YamlReader:
                 found[name.value] = line, value
         return found
 
-    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
+    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], _T]) -> Iterator[_T]:
         """Yield the validated value of a scalar, or record an error and yield nothing. None can be a valid value."""
         if not isinstance(node, ScalarNode):
             self.add_mistake(line_of(node), path, f"is {describe_node(node)}", expected)

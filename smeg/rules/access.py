@@ -16,11 +16,14 @@ from smeg.rules.entities import Entity, Kind, Network, as_network
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.ownership import Ownership
 from smeg.rules.parser import ALL, INTERNET, Rule, Rules
-from smeg.rules.services import read_service
+from smeg.rules.services import EVERYTHING, Service, Services, read_service
 
 Names = Mapping[str, Sequence[str]]
 """The ids that each name of a member, device or mesh stood for when the rules were signed. A node can take another
 name, but not another id."""
+Bitmap = int
+Grant = tuple[Bitmap, Services]
+"""The entities on one side of a rule, and the services that it allows."""
 IN_MESH = (Kind.MEMBER, Kind.DEVICE, Kind.NETWORK)
 DNS = read_service("dns")
 """Devices may always send DNS queries to their peer."""
@@ -29,11 +32,9 @@ _MAX_INDEXED = 16
 
 
 class ResolvedRule(Struct, frozen=True):
-    """A rule whose names are resolved to bitmaps."""
-
     rule: Rule
-    sources: int
-    destinations: int
+    sources: Bitmap
+    destinations: Bitmap
 
 
 class Access:
@@ -46,7 +47,7 @@ class Access:
         self.all_entities = (1 << len(entities)) - 1
         self.ownership = Ownership(entities)
         self._names = names
-        self._bitmaps: dict[str, int] = {}
+        self._bitmaps: dict[str, Bitmap] = {}
 
     @cached_property
     def resolved(self) -> tuple[ResolvedRule, ...]:
@@ -59,11 +60,12 @@ class Access:
         )
 
     @cached_property
-    def initiators(self) -> int:
+    def initiators(self) -> Bitmap:
         return self.where(lambda entity: entity.can_initiate)
 
     @property
     def internet_index(self) -> int:
+        """The index of the internet, which `known_entities` always includes."""
         return self.bitmap(INTERNET).bit_length() - 1
 
     def with_entities(self, entities: Iterable[Entity]) -> Access:
@@ -85,7 +87,7 @@ class Access:
         """The networks that a name stands for, such as the prefix of another mesh."""
         return [network for each in self._names.get(name, (name,)) if (network := as_network(each)) is not None]
 
-    def bitmap(self, *names: str) -> int:
+    def bitmap(self, *names: str) -> Bitmap:
         """The entities that these names in the rules stand for."""
         result = 0
         for name in names:
@@ -107,7 +109,7 @@ class Access:
                 if name in self.groups:
                     pending += [(name, True), *((each, False) for each in self.groups[name])]
 
-    def _matching(self, name: str) -> int:
+    def _matching(self, name: str) -> Bitmap:
         if name == ALL:
             return self.where(lambda entity: entity.kind in IN_MESH)
         if name == INTERNET:
@@ -129,8 +131,8 @@ class Access:
         return result
 
     @cached_property
-    def _by_label(self) -> Mapping[str, int]:
-        result: defaultdict[str, int] = defaultdict(int)
+    def _by_label(self) -> Mapping[str, Bitmap]:
+        result: defaultdict[str, Bitmap] = defaultdict(int)
         for i, entity in enumerate(self.entities):
             for tag in entity.tags:
                 result[f"tag:{tag}"] |= 1 << i
@@ -148,14 +150,20 @@ class Access:
         networks = ((i, each) for i, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
         return NetworkIndex((entity.real_prefix, i) for i, entity in networks if entity.networks)
 
-    def where(self, predicate: Callable[[Entity], bool]) -> int:
+    def where(self, predicate: Callable[[Entity], bool]) -> Bitmap:
         return sum(1 << i for i, entity in enumerate(self.entities) if predicate(entity))
 
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
         """The rules that let anybody reach the entity with this index, in the order of the file."""
         indexed, unindexed = self._by_destination
         rules = (self.resolved[number] for number in sorted((*indexed.get(destination, ()), *unindexed)))
-        return (each for each in rules if each.destinations >> destination & 1)
+        return (each for each in rules if each.destinations & (1 << destination))
+
+    def grants_to(self, destination: int) -> list[Grant]:
+        return [(each.sources, each.rule.services) for each in self.rules_to(destination)]
+
+    def grants_from(self, source: int) -> list[Grant]:
+        return [(each.destinations, each.rule.services) for each in self.resolved if each.sources & (1 << source)]
 
     @cached_property
     def _by_destination(self) -> tuple[Mapping[int, Sequence[int]], Sequence[int]]:
@@ -171,7 +179,20 @@ class Access:
         return indexed, unindexed
 
 
-def indexes(bitmap: int) -> Iterator[int]:
+def group_by_service(grants: Iterable[Grant]) -> tuple[Bitmap, defaultdict[Service, Bitmap]]:
+    """The entities that are granted everything, and those that are granted each single service."""
+    unrestricted = 0
+    by_service: defaultdict[Service, Bitmap] = defaultdict(int)
+    for entities, services in grants:
+        if services == EVERYTHING:
+            unrestricted |= entities
+        else:
+            for service in services:
+                by_service[service] |= entities
+    return unrestricted, by_service
+
+
+def indexes(bitmap: Bitmap) -> Iterator[int]:
     """The indexes of the entities in a bitmap, the lowest first."""
     while bitmap:
         lowest = bitmap & -bitmap

@@ -6,13 +6,13 @@ An entity is a member, a device or a network. Sets of entities are bitmaps, as i
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import cache, reduce
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache, partial, reduce
 from operator import or_
 
 from msgspec import Struct
 
-from smeg.rules.access import Access, ResolvedRule, indexes
+from smeg.rules.access import Access, Bitmap, ResolvedRule, indexes
 from smeg.rules.entities import Entity, format_names, with_named_networks
 from smeg.rules.parser import ALL
 from smeg.rules.services import EVERYTHING, Services, format_services, union, without
@@ -20,6 +20,10 @@ from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_
 
 MAX_STEPS = 500_000
 """The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
+_RuleKey = tuple[Bitmap, Bitmap, Services]
+"""The sources, the destinations and the services of a rule."""
+_Difference = tuple[Bitmap, Services, Services]
+"""Some sources, and the services that they reach before and after."""
 
 
 class Change(Struct, frozen=True):
@@ -34,8 +38,7 @@ class Change(Struct, frozen=True):
 
 def differences(before: SignedRules | None, after: SignedRules | None, entities: Sequence[Entity]) -> list[Change]:
     """The access that entities gain or lose by new rules, the losses first. None stands for no rules."""
-    old = before or NO_RULES
-    new = after or NO_RULES
+    old, new = before or NO_RULES, after or NO_RULES
     # The bitmaps can only be compared if both use the same list of entities.
     entities = with_named_networks(entities, old.networks() | new.networks())
     accesses = (Access(each.rules, with_parts_of_mapped_subnets(each, entities).names, entities) for each in (old, new))
@@ -47,60 +50,60 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
     try:
         changed = _changed_access(before, after)
     except _TooManyStepsError:
-        yield from _changed_rules(before, after, describe)
-        return
-    for (old, new), sources_by_destinations in changed.items():
-        # Destinations with the same sources are named together.
-        merged: defaultdict[int, int] = defaultdict(int)
-        for destinations, sources in sources_by_destinations.items():
-            merged[sources] |= destinations
-        for sources, destinations in merged.items():
-            names = describe(sources, destinations), describe(destinations, sources)
-            if old == EVERYTHING:
-                yield Change(False, *names, f"everything but {format_services(new)}" if new else "everything")
-                continue
-            if gained := without(new, old):
-                yield Change(True, *names, format_services(gained))
-            if lost := without(old, new):
-                yield Change(False, *names, format_services(lost))
+        changed = _changed_rules(before, after)
+    for (sources, old, new), destinations in changed:
+        change = partial(Change, sources=describe(sources, destinations), destinations=describe(destinations, sources))
+        if old == EVERYTHING:
+            yield change(gains=False, services=f"everything but {format_services(new)}" if new else "everything")
+            continue
+        if gained := without(new, old):
+            yield change(gains=True, services=format_services(gained))
+        if lost := without(old, new):
+            yield change(gains=False, services=format_services(lost))
 
 
-def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Services], Mapping[int, int]]:
-    """Maps each pair of old and new services to the affected `{destinations: sources}`."""
-    found: defaultdict[tuple[Services, Services], defaultdict[int, int]] = defaultdict(lambda: defaultdict(int))
-    # No member enforces rules for another mesh, or for the internet if there is no exit node.
+def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
+    """Each difference in access, with all destinations to which it applies. Raises `_TooManyStepsError`."""
+    changed_rules, budget = _rule_keys(before) ^ _rule_keys(after), _Budget()
+    # Rules apply only to destinations that are reached via a member: not to other meshes, for example.
     enforced = after.where(lambda entity: bool(entity.via))
-    changed, budget = _rule_keys(before) ^ _rule_keys(after), _Budget()
     # Only the sources and destinations of added and removed rules can be affected.
-    enforced &= reduce(or_, (destinations for _, destinations, _ in changed), 0)
+    affected = enforced & reduce(or_, (to for _, to, _ in changed_rules), 0)
     rules = (*before.resolved, *after.resolved)
-    for destinations in _partition(enforced, (rule.destinations for rule in rules), budget):
-        old_rules = [rule for rule in before.resolved if rule.destinations & destinations]
-        new_rules = [rule for rule in after.resolved if rule.destinations & destinations]
-        affected = reduce(or_, (sources for sources, to, _ in changed if to & destinations), 0)
+    found: defaultdict[_Difference, Bitmap] = defaultdict(int)
+    for destinations in _partition(affected, (rule.destinations for rule in rules), budget):
         budget.take(len(rules))
-        for sources in _partition(affected, (rule.sources for rule in (*old_rules, *new_rules)), budget):
-            budget.take(len(old_rules) + len(new_rules))
-            old, new = _services(old_rules, sources), _services(new_rules, sources)
-            is_loopback = sources == destinations and sources.bit_count() == 1
-            if old != new and not is_loopback:
-                found[old, new][destinations] |= sources
-    return found
+        sources = reduce(or_, (from_ for from_, to, _ in changed_rules if to & destinations), 0)
+        for difference in _differences_at(destinations, sources, before, after, budget):
+            found[difference] |= destinations
+    return list(found.items())
 
 
-def _changed_rules(before: Access, after: Access, describe: Callable[[int, int], str]) -> Iterator[Change]:
-    """The added and the removed rules. Other rules may allow the same."""
+def _differences_at(
+    destinations: Bitmap, sources: Bitmap, before: Access, after: Access, budget: _Budget
+) -> list[_Difference]:
+    """How the access of some sources changes, at destinations that all rules treat alike."""
+    old_rules = [rule for rule in before.resolved if rule.destinations & destinations]
+    new_rules = [rule for rule in after.resolved if rule.destinations & destinations]
+    found: defaultdict[tuple[Services, Services], Bitmap] = defaultdict(int)
+    for group in _partition(sources, (rule.sources for rule in (*old_rules, *new_rules)), budget):
+        budget.take(len(old_rules) + len(new_rules))
+        old, new = _services(old_rules, group), _services(new_rules, group)
+        is_loopback = group == destinations and group.bit_count() == 1
+        if old != new and not is_loopback:
+            found[old, new] |= group
+    return [(group, old, new) for (old, new), group in found.items()]
+
+
+def _changed_rules(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
+    """Like `_changed_access`, but judges each added and removed rule alone, although others may allow the same."""
     old, new = _rule_keys(before), _rule_keys(after)
-    for gains, rules in ((True, new - old), (False, old - new)):
-        for sources, destinations, services in rules:
-            if sources and destinations:
-                yield Change(
-                    gains, describe(sources, destinations), describe(destinations, sources), format_services(services)
-                )
+    added = [((sources, (), services), to) for sources, to, services in new - old if sources and to]
+    removed = [((sources, services, ()), to) for sources, to, services in old - new if sources and to]
+    return [*added, *removed]
 
 
-def _rule_keys(access: Access) -> set[tuple[int, int, Services]]:
-    """The sources, the destinations and the services of each rule."""
+def _rule_keys(access: Access) -> set[_RuleKey]:
     return {(each.sources, each.destinations, each.rule.services) for each in access.resolved}
 
 
@@ -118,7 +121,7 @@ class _Budget:
             raise _TooManyStepsError
 
 
-def _partition(entities: int, bitmaps: Iterable[int], budget: _Budget) -> list[int]:
+def _partition(entities: Bitmap, bitmaps: Iterable[Bitmap], budget: _Budget) -> list[Bitmap]:
     """Split entities into groups, so that each of the bitmaps contains a group either completely or not at all."""
     groups = [entities] if entities else []
     for bitmap in dict.fromkeys(each & entities for each in bitmaps):
@@ -127,22 +130,22 @@ def _partition(entities: int, bitmaps: Iterable[int], budget: _Budget) -> list[i
     return groups
 
 
-def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
+def _services(rules: Iterable[ResolvedRule], sources: Bitmap) -> Services:
     return union(service for each in rules if each.sources & sources for service in each.rule.services)
 
 
-def _describer(access: Access) -> Callable[[int, int], str]:
+def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
     """Returns a function that names one side of a change: as `all`, as a group, or by names. If the other side is a
     single entity, it is omitted from the names, because no rule applies between a machine and itself."""
-    names: dict[int, str] = {}
+    names: dict[Bitmap, str] = {}
     for name in (ALL, *access.groups):
         names.setdefault(access.bitmap(name), name)
         names.setdefault(access.bitmap(name) & access.initiators, name)
 
     @cache
-    def describe(bitmap: int, other_side: int) -> str:
-        if bitmap not in names and other_side.bit_count() == 1:
-            bitmap = bitmap & ~other_side or bitmap
+    def describe(bitmap: Bitmap, other_side: Bitmap) -> str:
+        if bitmap not in names and other_side.bit_count() == 1 and bitmap != other_side:
+            bitmap &= ~other_side
         return names.get(bitmap) or format_names((access.entities[index] for index in indexes(bitmap)), "and")
 
     return describe

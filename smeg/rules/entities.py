@@ -1,7 +1,8 @@
 """Lists the entities that access rules refer to: members, devices, shared subnets, other meshes and the internet.
 
 A shared IPv4 subnet has a *site*, the label of its location. Two sites may use the same *real* prefix, so the subnet
-also has a *mapped* prefix (1:1 NAT). `MeshFacts` is the state that follows from a mesh's signed documents.
+also has a *mapped* prefix (1:1 NAT). `MeshFacts` is the state that follows from a mesh's signed documents,
+including the annexes, which a node publishes beside its record, for example to advertise routes.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ from msgspec import Struct
 
 from smeg.documents.addresses import node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.documents.records import Member
 from smeg.model.addressing import ipv4
 from smeg.model.devices.device_list import backup_peer_of
 from smeg.model.membership.annex_table import Annexes, authors
@@ -50,7 +50,7 @@ class Entity(Struct, frozen=True):
     """Never changes, whatever name the owner gives it. For a network it is its prefix."""
     name: str
     networks: tuple[Network, ...] = ()
-    """Its addresses. For a shared subnet: the real prefix, then the mapped one."""
+    """All of its addresses. For a shared subnet, `real_prefix` and `mapped_prefixes` tell them apart."""
     via: frozenset[NodeKey] = frozenset()
     """The member itself, or the members through which others reach it."""
     alias: str = ""
@@ -127,31 +127,38 @@ class KnownEntities:
 
     def update(self, facts: MeshFacts) -> None:
         before, self._facts = self._facts, facts
-        members, annexes, network, numbers = facts.members, facts.annexes, facts.network, facts.numbers.kept
-        renumbered = changed_keys(before.numbers.kept, numbers)
+        members, annexes, host_numbers = facts.members, facts.annexes, facts.numbers.kept
+        with_new_ipv4 = changed_keys(before.numbers.kept, host_numbers)
         # The old address of a member that has rotated its key expires with time.
-        changed = members.changed_since(before.members).union(renumbered, members.rekeyed)
-        if (network, facts.settings.tag_documents) != (before.network, before.settings.tag_documents):
+        changed = members.changed_since(before.members).union(with_new_ipv4, members.rekeyed)
+        if (facts.network, facts.settings.tag_documents) != (before.network, before.settings.tag_documents):
             changed.update(members.table)
-        present = {key: members[key] for key in changed if key in members}
-        entities: dict[NodeKey, Entity | None] = dict.fromkeys(changed)
-        mesh_networks = overlay_prefix(facts.mesh), network
-        for key, member in present.items():
-            ipv4_addresses = (IPv4Network(network[number]),) if (number := numbers.get(key)) else ()
-            entities[key] = Entity(
-                Kind.MEMBER,
-                node_id(key)[:ID_LENGTH],
-                member.record.name,
-                (*_addresses(facts.mesh, member, facts.wall), *ipv4_addresses),
-                frozenset((key,)),
-                member.record.profile.alias,
-                facts.settings.tags_of(member),
-                mesh_networks=mesh_networks,
-            )
+        mesh_networks = overlay_prefix(facts.mesh), facts.network
+        entities = {key: _member(facts, key, mesh_networks) if key in members else None for key in changed}
         self.of_members = self.of_members.change(entities)
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
         exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
         self.others = (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
+
+
+def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) -> Entity:
+    member = facts.members[key]
+    addresses: list[Network] = [IPv6Network(member.address)]
+    rotated_key = member.certified.former
+    if rotated_key is not None and rotated_key.until > facts.wall:
+        addresses.append(IPv6Network(overlay_address(facts.mesh, rotated_key.wireguard)))
+    if host_number := facts.numbers.kept.get(key):
+        addresses.append(IPv4Network(facts.network[host_number]))
+    return Entity(
+        Kind.MEMBER,
+        id=node_id(key)[:ID_LENGTH],
+        name=member.record.name,
+        networks=tuple(addresses),
+        via=frozenset((key,)),
+        alias=member.record.profile.alias,
+        tags=facts.settings.tags_of(member),
+        mesh_networks=mesh_networks,
+    )
 
 
 def _devices(facts: MeshFacts) -> Iterable[Entity]:
@@ -159,30 +166,23 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
     taken = set(ipv4_by_device.values())
     for address, (peer, device) in facts.devices.items():
         ipv4_address, primary = ipv4_by_device.get(address), device.primary_peer or peer
-        # Devices from `export --static` have no details. Only their peer sees the IPv4 address derived from their key.
+        # `export --static` publishes no `details`, such as an IPv4 address. The peer derives one from the key.
         is_masqueraded = device.details is None
         if is_masqueraded and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
             ipv4_address = hashed
+        ipv4_networks = () if ipv4_address is None else (IPv4Network(ipv4_address),)
         yield Entity(
             Kind.DEVICE,
-            wireguard_text(device.wireguard),
-            device.name,
-            (IPv6Network(address),) if ipv4_address is None else (IPv6Network(address), IPv4Network(ipv4_address)),
-            frozenset((peer,)),
-            f"{device.name}.{members[primary].record.name}",
-            tags_of_device(primary, device, facts.settings.merged_states),
+            id=wireguard_text(device.wireguard),
+            name=device.name,
+            networks=(IPv6Network(address), *ipv4_networks),
+            via=frozenset((peer,)),
+            alias=f"{device.name}.{members[primary].record.name}",
+            tags=tags_of_device(primary, device, facts.settings.merged_states),
             is_masqueraded=is_masqueraded,
             has_default_route=device.details is not None and device.details.exit,
             standby=backup_peer_of(device, members) if peer == primary else primary,
         )
-
-
-def _addresses(mesh: str, member: Member, wall: int) -> Iterable[IPv6Network]:
-    """A member's IPv6 address, and its old one during a key rotation. `wall` is in Unix seconds."""
-    yield IPv6Network(member.address)
-    former = member.certified.former
-    if former is not None and former.until > wall:
-        yield IPv6Network(overlay_address(mesh, former.wireguard))
 
 
 def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
@@ -192,15 +192,15 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
     routers: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, shares in shared.items():
         for share in shares:
-            mapped = facts.ranges.get(share)
-            networks: tuple[Network, ...] = (share.network, mapped) if mapped is not None else (share.network,)
+            mapped_prefix = facts.ranges.get(share)
+            networks: tuple[Network, ...] = (share.network, mapped_prefix) if mapped_prefix else (share.network,)
             routers.setdefault((share.site, networks), set()).add(node)
     for node, annexes in advertisers.items():
         for network in originated_networks(node, annexes):
             routers.setdefault(("", (network,)), set()).add(node)
     for (site, networks), nodes in sorted(routers.items(), key=str):
         name = str(networks[0])
-        entity = Entity(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
+        entity = Entity(Kind.NETWORK, id=name, name=name, networks=networks, via=frozenset(nodes), site=site)
         if isinstance(prefix := networks[0], IPv4Network):
             entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=first_site[prefix] != site)
         yield entity
@@ -209,25 +209,24 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
 def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]) -> tuple[Entity, ...]:
     """Add entities for the networks that rules name: parts of shared subnets, and networks outside the mesh. `named`
     has the display name of each of the latter. Nothing is added twice."""
-    known = list(entities)
-    shared = [entity for entity in known if entity.kind is Kind.NETWORK]
-    taken = {network for entity in known if entity.kind is not Kind.NETWORK for network in entity.networks}
-    whole = {(entity.site, entity.networks) for entity in shared}
+    result = list(entities)
+    subnets = [entity for entity in result if entity.kind is Kind.NETWORK]
+    other_networks = {network for entity in result if entity.kind is not Kind.NETWORK for network in entity.networks}
+    by_any_prefix = NetworkIndex((each, (i, each)) for i, subnet in enumerate(subnets) for each in subnet.networks)
+    by_real_prefix = NetworkIndex((subnet.real_prefix, subnet) for subnet in subnets)
+    reserved = reserved_networks(result)
     parts: dict[tuple[str, tuple[Network, ...]], Entity] = {}
-    by_address = NetworkIndex((each, (i, each)) for i, entity in enumerate(shared) for each in entity.networks)
-    by_name = NetworkIndex((entity.real_prefix, entity) for entity in shared)
-    reserved = reserved_networks(known)
     for network, name in named.items():
-        if network in taken:
+        if network in other_networks:
             continue
-        around = [(shared[i], each) for i, each in sorted(by_address.around(network))]
-        found = list(_parts(network, around, reserved))
+        supernets = [(subnets[i], prefix) for i, prefix in sorted(by_any_prefix.around(network))]
+        found = list(_parts(network, supernets, reserved))
         for part in found:
-            if (part.site, part.networks) not in whole:
-                parts.setdefault((part.site, part.networks), part)
-        if not found and not by_name.inside(network):
-            known.append(Entity(Kind.OUTSIDE, str(network), name, (network,)))
-    return (*known, *parts.values())
+            parts.setdefault((part.site, part.networks), part)
+        if not found and not by_real_prefix.inside(network):
+            result.append(Entity(Kind.OUTSIDE, id=str(network), name=name, networks=(network,)))
+    existing = {(subnet.site, subnet.networks) for subnet in subnets}
+    return (*result, *(part for key, part in parts.items() if key not in existing))
 
 
 def _parts(
@@ -239,18 +238,16 @@ def _parts(
     Addresses of the mesh and mapped addresses are not part of a wider subnet. Those of a narrower shared subnet are,
     because routes fall back to the wider one while the router of the narrower one is down.
     """
-    for entity, whole in supernets:
-        narrower = [(other, each) for other, each in supernets if each.prefixlen > whole.prefixlen]
-        if any(contains(each, network) for each in reserved_overlaps(whole, reserved)):
-            continue
-        if any(each != other.real_prefix for other, each in narrower):
-            continue
-        is_fallback = bool(narrower) and not entity.mapped_prefixes
-        if is_fallback and any(other.via & entity.via for other, _ in narrower):
-            continue
-        networks = _part(entity, network)
-        text, both_ways = str(networks[0]), entity.both_ways and not is_fallback
-        yield replace(entity, id=text, name=text, networks=networks, is_part=True, both_ways=both_ways)
+    for subnet, whole in supernets:
+        narrower = [(other, prefix) for other, prefix in supernets if prefix.prefixlen > whole.prefixlen]
+        is_mesh_address = any(contains(each, network) for each in reserved_overlaps(whole, reserved))
+        is_mapped_address = any(prefix != other.real_prefix for other, prefix in narrower)
+        is_fallback = bool(narrower) and not subnet.mapped_prefixes
+        is_useless_fallback = is_fallback and any(other.via & subnet.via for other, _ in narrower)  # Same router.
+        if not (is_mesh_address or is_mapped_address or is_useless_fallback):
+            networks = _part(subnet, network)
+            text, both_ways = str(networks[0]), subnet.both_ways and not is_fallback
+            yield replace(subnet, id=text, name=text, networks=networks, is_part=True, both_ways=both_ways)
 
 
 def reserved_networks(entities: Iterable[Entity]) -> NetworkIndex[Network]:

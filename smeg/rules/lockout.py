@@ -30,24 +30,27 @@ class Incoming(Struct, frozen=True):
 def would_block(
     connection: Incoming, own: NodeKey, before: SignedRules, after: SignedRules, entities: Sequence[Entity]
 ) -> bool:
-    """Whether only the new rules refuse a connection. If the current ones do too, it evidently bypasses the filter."""
+    """Whether the new rules refuse a connection that the current ones allow. `entities` are the mesh's members, devices
+    and subnets. An open connection that the current rules refuse must be bypassing the filter, so it is safe."""
     return not _refuses(before, connection, own, entities) and _refuses(after, connection, own, entities)
 
 
 def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: Sequence[Entity]) -> bool:
-    evaluator = Evaluator(signed.access(entities), ())
+    evaluator = Evaluator(signed.access(entities), asked=())
     source = next(iter(evaluator.at(connection.client, is_source=True)), None)
     destination = next(iter(evaluator.at(connection.server, is_source=False)), None)
-    if source is None or destination is None:
-        return False
-    client, server = source.entity, destination.entity
-    if own not in server.via or server.kind not in (Kind.MEMBER, Kind.NETWORK):
-        return False
-    # This host's address in a shared subnet is also reached from the LAN and the internet, without the mesh.
-    is_local_client = client.kind is Kind.NETWORK and own in client.via
-    if server.kind is Kind.NETWORK and (client.kind is Kind.OUTSIDE or is_local_client):
+    if source is None or destination is None or not _is_filtered_here(source.entity, destination.entity, own):
         return False
     return not evaluator.verdict(source, destination, (Service("tcp", connection.port, connection.port),)).allowed
+
+
+def _is_filtered_here(client: Entity, server: Entity, own: NodeKey) -> bool:
+    """Whether a connection passes this node's filter. `via` is the member itself, or the routers of a subnet."""
+    if server.kind is Kind.NETWORK and own in server.via:
+        # This host's address in a shared subnet is also reached without the mesh: from outside it, and from the LAN.
+        is_on_lan = client.kind is Kind.NETWORK and own in client.via
+        return client.kind is not Kind.OUTSIDE and not is_on_lan
+    return server.kind is Kind.MEMBER and own in server.via
 
 
 def _host(text: str) -> Network:

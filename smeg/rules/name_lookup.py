@@ -21,7 +21,8 @@ Diagnostics = list[tuple[int, str]]
 
 
 class NameLookup:
-    """Resolves the names in one file. `current` has the ids in the current rules, `former` those of past members."""
+    """The result of resolving the names in one file against the `entities`: a mesh's members, devices and subnets.
+    `meshes` maps mesh ids to names. `current` has the ids in the current rules, and `former` those of past members."""
 
     def __init__(
         self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], current: Names, former: Iterable[str]
@@ -33,8 +34,10 @@ class NameLookup:
         """The names that now resolve to another node than in the current rules."""
         self._rules = rules
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
-        signed_by_id = (each for name, ids in current.items() for each in ids if each.startswith(name[:ID_LENGTH]))
-        self._resolver = host_name_resolver(self._hosts, (*former, *signed_by_id))
+        # The current rules may name a node by its id, or by a prefix of it.
+        named_by_id = [node for name, ids in current.items() for node in ids if node.startswith(name[:ID_LENGTH])]
+        # The id of an absent node resolves to None, so that no member can take it as its name and get its access.
+        self._resolver = host_name_resolver(self._hosts, absent=(*former, *named_by_id))
         for group in rules.groups.keys() & self._resolver.names():
             message = f"groups.{group}: is also the name of a member; in these rules it means the group"
             self.warnings.append((rules.group_lines[group], message))
@@ -56,7 +59,7 @@ class NameLookup:
             self.mistakes.append((line, message))
 
     def _look_up_host(self, name: str, line: int, current_ids: Sequence[str]) -> None:
-        found = [entity for entity in self._resolver.meanings(name) if entity is not None]
+        found = [host for host in self._resolver.meanings(name) if host is not None]
         if len(found) > 1:
             candidates = " or ".join(map(_unique_name, found))
             if len(signed := [entity for entity in found if entity.id in current_ids]) == 1:

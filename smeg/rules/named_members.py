@@ -2,11 +2,12 @@
 
 Members that the rules name neither by id, tag nor address are equivalent: only `all` matches them, and it stands for
 the mesh's networks rather than single addresses. So one of them can represent the rest, and a new one changes nothing.
+An entity is a member, a device or a network, and its `via` are the members that route to it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from smeg.documents.keys import NodeKey
 from smeg.model.tracked_map import changed_keys
@@ -20,19 +21,21 @@ class NamedMembers:
     def __init__(self, signed: SignedRules, own: NodeKey) -> None:
         self.signed = signed
         self._own = own
-        self._is_named = _is_named_by(signed)
+        self._ids = {each for name in signed.used_names for each in signed.names.get(name, (name,))}
+        self._tags = {name.removeprefix("tag:") for name in signed.used_names if name.startswith("tag:")}
+        self._addresses = set(signed.networks())
         self._members: Mapping[NodeKey, Entity] = {}
         self._named: set[NodeKey] = set()
         self._representative: NodeKey | None = None
         """Stands for all members that the rules do not name."""
 
     def relevant(self, members: Mapping[NodeKey, Entity], others: Sequence[Entity]) -> tuple[Entity, ...]:
-        """Update the index. Returns entities that yield the same packet filter as all `members` and `others`."""
-        changed, self._members = changed_keys(self._members, members), members
-        self._named -= changed
-        self._named.update(key for key in changed if key in members and self._is_named(members[key]))
+        """Entities that yield the same packet filter as all `members` and `others` (devices, subnets, the internet).
+        It examines only the members that have changed since the last call."""
+        self._update_named(members)
         kept = self._named.union((self._own,), *(entity.via for entity in others))
-        if any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others):
+        has_devices = any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others)
+        if has_devices:
             # The egress filter for devices (`senders.py`) lists each member that a device may reach.
             kept = set(members)
         if self._representative in kept or self._representative not in members:
@@ -41,13 +44,10 @@ class NamedMembers:
             kept.add(self._representative)
         return (*(members[key] for key in sorted(kept) if key in members), *others)
 
+    def _update_named(self, members: Mapping[NodeKey, Entity]) -> None:
+        changed, self._members = changed_keys(self._members, members), members
+        self._named -= changed
+        self._named.update(key for key in changed if key in members and self._is_named(members[key]))
 
-def _is_named_by(signed: SignedRules) -> Callable[[Entity], bool]:
-    """Returns a predicate: whether these rules name a member."""
-    names = signed.rules.lines if signed.rules is not None else ()
-    ids = {each for name in names for each in signed.names.get(name, (name,))}
-    tags = {name.removeprefix("tag:") for name in names if name.startswith("tag:")}
-    addresses = signed.networks().keys()
-    return lambda member: (
-        member.id in ids or not (tags.isdisjoint(member.tags) and addresses.isdisjoint(member.networks))
-    )
+    def _is_named(self, member: Entity) -> bool:
+        return bool(member.id in self._ids or self._tags & member.tags or self._addresses.intersection(member.networks))

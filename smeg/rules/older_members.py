@@ -2,91 +2,94 @@
 
 Before `FIXED_IN`, a network in a rule matched every address in it, including those that belong to members, devices and
 other sites (locations of shared subnets). Sets of entities (members, devices, networks) are bitmaps, as in `access.py`.
+An entity's `via` are the members that filter the packets to it.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterator, Sequence, Set
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence, Set
 from functools import cache, reduce
+from itertools import permutations
 from operator import or_
 
 from smeg.documents.keys import NodeKey
-from smeg.rules.access import Access, indexes
+from smeg.rules.access import Access, Bitmap, Grant, indexes
 from smeg.rules.entities import Entity, Kind
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.services import Services, union, without
 
 FIXED_IN = "1.6.0"
-_Permission = tuple[int, Services]
-"""A bitmap of entities, and the services that a rule allows from or to them."""
 
 
 def wrongly_allowed(access: Access, older: Set[NodeKey]) -> dict[NodeKey, Sequence[Entity]]:
     """For each affected one of the `older` members: the entities that it wrongly matches as part of a wide network,
     where that allows a connection which no rule does."""
-    inside, inside_ipv4 = _entities_inside(access, (4, 6)), _entities_inside(access, (4,))
-    found: defaultdict[NodeKey, int] = defaultdict(int)
-    for i, entity in enumerate(access.entities):
-        if not (nodes := entity.via & older):
-            continue
-        overmatched = _overmatched([(each.sources, each.rule.services) for each in access.rules_to(i)], inside)
-        overmatched &= access.initiators & ~(1 << i)
-        for node in nodes:
-            found[node] |= overmatched
-    members = {min(each.via): i for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER}
+    member_indexes = {min(each.via): i for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER}
+    found: defaultdict[NodeKey, Bitmap] = defaultdict(int)
+    for node, bitmap in (*_wrong_sources(access, older), *_wrong_destinations(access, older, member_indexes)):
+        if bitmap:
+            found[node] |= bitmap & ~(1 << member_indexes[node])
+    return {node: [access.entities[i] for i in indexes(bitmap)] for node, bitmap in found.items() if bitmap}
+
+
+def _wrong_sources(access: Access, older: Set[NodeKey]) -> Iterator[tuple[NodeKey, Bitmap]]:
+    """Yield older members, each with sources that its ingress filter wrongly accepts."""
+    inside = _entities_inside(access, ip_versions=(4, 6))
+    for i, destination in enumerate(access.entities):
+        if nodes := destination.via & older:
+            possible_sources = access.initiators & ~(1 << i)
+            wrong = _overmatched(access.grants_to(i), inside) & possible_sources
+            yield from ((node, wrong) for node in nodes)
+
+
+def _wrong_destinations(
+    access: Access, older: Set[NodeKey], member_indexes: Mapping[NodeKey, int]
+) -> Iterator[tuple[NodeKey, Bitmap]]:
+    """Yield older peers, each with destinations that its egress filter wrongly accepts. A peer and a device that it
+    masquerades have the same IPv4 source address, so only this filter keeps one from using the other's access."""
+    inside = _entities_inside(access, ip_versions=(4,))
     for i, device in enumerate(access.entities):
         if device.is_masqueraded and (peer := min(device.via)) in older:
-            # The peer masquerades such a device, so only it can filter the device's packets by destination.
-            for sender, other in ((i, members[peer]), (members[peer], i)):
-                own, others = _granted_to(access, sender), _granted_to(access, other)
-                found[peer] |= _overmatched(own, inside_ipv4) & reduce(or_, (to for to, _ in others), 0) & ~(1 << i)
-    without_self = {node: bitmap & ~(1 << members[node]) for node, bitmap in found.items() if bitmap}
-    return {node: [access.entities[i] for i in indexes(bitmap)] for node, bitmap in without_self.items() if bitmap}
+            for sender, other in permutations((i, member_indexes[peer])):
+                open_to_other = reduce(or_, (destinations for destinations, _ in access.grants_from(other)), 0)
+                yield peer, _overmatched(access.grants_from(sender), inside) & open_to_other & ~(1 << i)
 
 
-def _granted_to(access: Access, source: int) -> list[_Permission]:
-    return [(each.destinations, each.rule.services) for each in access.resolved if each.sources >> source & 1]
-
-
-def _overmatched(grants: Sequence[_Permission], inside: Callable[[int], int]) -> int:
+def _overmatched(grants: Sequence[Grant], inside: Callable[[Bitmap], Bitmap]) -> Bitmap:
     """The entities that get a service only by lying inside a network, and by no grant of their own."""
     found = 0
     for entities, services in grants:
-        groups: dict[Services, int] = {services: extra} if (extra := inside(entities) & ~entities & ~found) else {}
-        for others, allowed in grants if groups else ():
-            split: defaultdict[Services, int] = defaultdict(int)
-            for missing, group in groups.items():
-                split[missing] |= group & ~others
-                split[union(without(missing, allowed))] |= group & others
-            groups = {missing: group for missing, group in split.items() if missing and group}
-        found |= reduce(or_, groups.values(), 0)
+        if not (suspects := inside(entities) & ~entities & ~found):
+            continue
+        # Group the suspects by the services that they lack. Each grant splits a group into those with and without it.
+        by_missing = {services: suspects}
+        for grantees, granted in grants:
+            split: defaultdict[Services, Bitmap] = defaultdict(int)
+            for missing, group in by_missing.items():
+                split[missing] |= group & ~grantees
+                split[union(without(missing, granted))] |= group & grantees
+            by_missing = {missing: group for missing, group in split.items() if missing and group}
+        found |= reduce(or_, by_missing.values(), 0)
     return found
 
 
-def _entities_inside(access: Access, versions: Container[int]) -> Callable[[int], int]:
+def _entities_inside(access: Access, ip_versions: Container[int]) -> Callable[[Bitmap], Bitmap]:
     """Returns a function that maps a bitmap of networks to the other entities that own addresses inside them."""
-    entities, ownership = access.entities, access.ownership
     networks = access.where(lambda entity: entity.kind in (Kind.NETWORK, Kind.OUTSIDE))
-    index = NetworkIndex(
-        (each, (i, each))
-        for i, entity in enumerate(entities)
-        for each in entity.networks[entity.is_shadowed :]
-        if each.version in versions and not entity.is_part
-    )
-
-    def foreign(supernet: Entity) -> Iterator[int]:
-        for network in supernet.networks[supernet.is_shadowed :]:
-            for i, each in index.inside(network):
-                if entities[i].kind in (Kind.MEMBER, Kind.DEVICE) or not ownership.owns(supernet, each, ()):
-                    yield i
+    # Skip the parts of shared subnets, which are entities only because rules name them.
+    whole = ((i, entity) for i, entity in enumerate(access.entities) if not entity.is_part)
+    prefixes = ((i, prefix) for i, entity in whole for prefix in entity.routed_networks)
+    index = NetworkIndex((prefix, (i, prefix)) for i, prefix in prefixes if prefix.version in ip_versions)
 
     @cache
-    def inside_one(i: int) -> int:
-        return sum(1 << each for each in set(foreign(entities[i])))
+    def inside_one(network_index: int) -> Bitmap:
+        supernet, found = access.entities[network_index], 0
+        for network in supernet.routed_networks:
+            for i, prefix in index.inside(network):
+                is_host = access.entities[i].kind in (Kind.MEMBER, Kind.DEVICE)
+                if is_host or not access.ownership.owns(supernet, prefix, viewers=()):
+                    found |= 1 << i
+        return found
 
-    @cache
-    def inside(bitmap: int) -> int:
-        return reduce(or_, map(inside_one, indexes(bitmap & networks)), 0)
-
-    return inside
+    return cache(lambda bitmap: reduce(or_, map(inside_one, indexes(bitmap & networks)), 0))

@@ -2,13 +2,15 @@
 
 The mesh's networks belong to its members and devices. Any other address belongs to the shared or mapped (1:1 NAT)
 subnet with the longest matching prefix, because WireGuard accepts it only from that subnet's router. The packet filter,
-`smeg-cli why` and the tests in a rules file all use this module. A *site* is a shared subnet's location. A subnet is
-*shadowed* if the mesh routes its real prefix to another site.
+`smeg-cli why` and the tests in a rules file all use this module.
+
+An entity is a member, a device, a network, or a *part* of a shared subnet that a rule names. A subnet's `via` are its
+routers, and its *site* is its location. It is *shadowed* if the mesh routes its real prefix to another site.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 
 from smeg.documents.keys import NodeKey
@@ -32,24 +34,29 @@ class Ownership:
         return any(not any(contains(other, network) for other in self._holes(entity, each, viewers)) for each in own)
 
     def _holes(self, entity: Entity, network: Network, viewers: Collection[NodeKey]) -> Iterator[Network]:
-        """The networks of other entities that take addresses away from this network of `entity`."""
+        """The networks to subtract from this network of `entity`. If it is shadowed, that is the network itself."""
         if entity.kind not in (Kind.NETWORK, Kind.OUTSIDE):
             return
-        is_unmapped, is_local = network == entity.real_prefix, not entity.via.isdisjoint(viewers)
-        if is_unmapped and entity.is_shadowed and not is_local:
+        is_real_prefix, is_remote = network == entity.real_prefix, entity.via.isdisjoint(viewers)
+        if is_real_prefix and entity.is_shadowed and is_remote:
             yield network
-        around = self._subnets.around(network)
+        supernets = self._subnets.around(network)
         # A part of a subnet owns only addresses that the whole subnet owns.
         location = entity.site, entity.via
-        whole = next((each for each, subnet in around if (subnet.site, subnet.via) == location), network)
+        whole = next((prefix for prefix, subnet in supernets if (subnet.site, subnet.via) == location), network)
         yield from reserved_overlaps(whole, self._reserved)
-        for other, subnet in (*around, *self._subnets.inside(network)):
-            wins_tie = other != subnet.real_prefix or (not is_local and not subnet.via.isdisjoint(viewers))
-            if other.prefixlen > whole.prefixlen or (other == whole and is_unmapped and wins_tie):
-                yield other
+        for prefix, rival in (*supernets, *self._subnets.inside(network)):
+            if prefix.prefixlen > whole.prefixlen:
+                yield prefix
+            elif prefix == whole and is_real_prefix:
+                # Among equal prefixes, a mapped one beats a real one, and a viewer's own subnet beats a remote one.
+                is_rival_local = not rival.via.isdisjoint(viewers)
+                if prefix != rival.real_prefix or (is_remote and is_rival_local):
+                    yield prefix
 
     @cached_property
     def _reserved(self) -> NetworkIndex[Network]:
+        """The networks that are reserved for members and devices."""
         return reserved_networks(self._entities)
 
     @cached_property
@@ -58,16 +65,9 @@ class Ownership:
         return NetworkIndex((network, (network, each)) for each in subnets for network in each.networks)
 
 
-def _without(network: Network, holes: Iterable[Network]) -> Iterator[Network]:
+def _without(network: Network, holes: Sequence[Network]) -> list[Network]:
     """The widest subnets of a network that overlap none of the holes."""
-    inside = []
-    for hole in holes:
-        if contains(hole, network):
-            return
-        if contains(network, hole):
-            inside.append(hole)
-    if not inside:
-        yield network
-        return
-    for half in network.subnets():
-        yield from _without(half, inside)
+    if any(contains(hole, network) for hole in holes):
+        return []
+    inside = [hole for hole in holes if contains(network, hole)]
+    return [rest for half in network.subnets() for rest in _without(half, inside)] if inside else [network]

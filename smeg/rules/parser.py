@@ -7,8 +7,6 @@
     tests:
       - {from: ada, to: web-1, port: 22, reach: no}
 
-`signed_rules.py` checks whether the named members exist.
-
 Members parse the signed text with this code, too, so a text that any release has signed must keep its meaning. Checks
 that were added later go into `signing_errors`, which only prevent signing.
 """
@@ -20,6 +18,7 @@ from collections.abc import Callable, Iterator, Mapping
 from difflib import get_close_matches
 from functools import lru_cache
 from ipaddress import ip_network
+from typing import TypeVar
 
 from msgspec import Struct, field
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
@@ -48,11 +47,13 @@ _NAMES = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or 
 _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
 _RULE_KEYS = ("from", "to", "ports")
 _TEST_KEYS = ("from", "to", "port", "reach")
+_T = TypeVar("_T")
 
 
 class Rule(Struct, frozen=True):
     line: int
     last: int
+    """The rule's last line."""
     sources: tuple[str, ...]
     destinations: tuple[str, ...]
     services: Services = EVERYTHING
@@ -101,9 +102,9 @@ class RulesParser(YamlReader):
         if "allow" not in entries:
             self.add_mistake(1, "allow", "is missing", "a list of rules; `allow: []` blocks everything")
         groups = dict(self._groups(entries))
-        allow = tuple(rule for node in self._list(entries, "allow") for rule in self._rule(node))
-        tests = tuple(test for node in self._list(entries, "tests") for test in self._test(node))
-        self._check_nesting(groups)
+        allow = tuple(filter(None, map(self._rule, self._list(entries, "allow"))))
+        tests = tuple(filter(None, map(self._test, self._list(entries, "tests"))))
+        self._check_depth(groups, self._break_cycles(groups))
         found = (VERSION.fullmatch(line) for line in LINE_BREAK.split(self._text))
         version = next((int(each[1]) for each in found if each is not None), None)
         return Rules(allow, groups, tests, version, self._lines, self._group_lines)
@@ -130,9 +131,9 @@ class RulesParser(YamlReader):
         if len(found) > MAX_GROUPS:
             self.add_mistake(groups_line, "groups", f"has {len(found)} groups", f"at most {MAX_GROUPS}")
 
-    def _rule(self, node: Node) -> Iterator[Rule]:
-        """Parse one rule. Yields nothing after any error, because the rule would allow more without the faulty part."""
-        before = len(self.mistakes)
+    def _rule(self, node: Node) -> Rule | None:
+        """None after any error in the rule, because it would allow more without the faulty part."""
+        earlier_mistakes = len(self.mistakes)
         entries = self._mapping(node, "allow", _RULE_KEYS)
         line = line_of(node)
         if not entries:
@@ -149,55 +150,60 @@ class RulesParser(YamlReader):
             mistake = "is internet, which cannot connect to a mesh"
             self.add_mistake(lines["from"], "from", mistake, "members, groups or networks")
         services = union(self._services(values["ports"])) if "ports" in values else EVERYTHING
-        if len(self.mistakes) == before:
-            yield Rule(line, max(line, _last_line(node)), sources, destinations, services)
+        is_valid = len(self.mistakes) == earlier_mistakes
+        return Rule(line, max(line, _last_line(node)), sources, destinations, services) if is_valid else None
 
-    def _test(self, node: Node) -> Iterator[Test]:
+    def _test(self, node: Node) -> Test | None:
         entries = self._mapping(node, "tests", _TEST_KEYS)
         line = line_of(node)
         missing = [name for name in ("from", "to", "reach") if name not in entries]
         if missing and entries:
             example = "{from: ada, to: web-1, port: 22, reach: yes}"
             self.add_mistake(line, "tests", f"has a test without {missing[0]}", example)
-        source, destination = self._test_side(entries, "from"), self._test_side(entries, "to")
-        services = next(self._optional_value(entries, "port", _PORTS, read_service), EVERYTHING)
-        reach = next(self._optional_value(entries, "reach", "yes or no", read_boolean), None)
-        if source is not None and destination is not None and reach is not None:
-            assert isinstance(services, tuple)
-            yield Test(line, str(source), str(destination), services, reach is True)
-
-    def _test_side(self, entries: Entries, key: str) -> object | None:
-        """The name under `from` or `to`. None if it is missing or invalid."""
-        if key not in entries:
+        source = self._name("from", *entries["from"]) if "from" in entries else None
+        destination = self._name("to", *entries["to"]) if "to" in entries else None
+        values = {key: value for key, (_, value) in entries.items()}
+        services = self._scalar(values["port"], "port", _PORTS, read_service) if "port" in values else None
+        reach = self._scalar(values["reach"], "reach", "yes or no", read_boolean) if "reach" in values else None
+        if source is None or destination is None or reach is None:
             return None
-        line, node = entries[key]
-        return next(self._value(node, key, _NAMES, self._name_reader(line)), None)
+        return Test(line, source, destination, services or EVERYTHING, reach)
 
-    def _check_nesting(self, groups: dict[str, tuple[str, ...]]) -> None:
-        """Report and empty the groups that contain themselves. Nesting that is too deep is a signing error."""
-        depths: dict[str, int] = {}  # 0 while a group is being visited.
-        stack = [(name, False) for name in reversed(groups)]
-        while stack:
-            name, is_expanded = stack.pop()
-            line = self._group_lines[name]
-            if is_expanded:
-                depths[name] = 1 + max((depths.get(each, 0) for each in groups[name]), default=0)
-                if depths[name] == MAX_DEPTH + 1:
-                    too_deep = f"has groups nested more than {MAX_DEPTH} deep"
-                    self.signing_errors.append((line, f"groups.{name}: {too_deep}; expected fewer levels"))
-            elif name not in depths:
-                depths[name] = 0
-                stack += [(name, True), *((each, False) for each in groups[name] if each in groups)]
-            elif not depths[name] and groups[name]:
-                self.add_mistake(line, f"groups.{name}", "contains itself", "groups that end in members")
-                groups[name] = ()
+    def _break_cycles(self, groups: dict[str, tuple[str, ...]]) -> list[str]:
+        """Report and empty the groups that contain themselves. Returns all groups, each after those nested in it."""
+        finished: dict[str, None] = {}
+        for root in (name for name in groups if name not in finished):
+            # A depth-first search without recursion. `path` has the names that are left in each group being visited.
+            path = {root: reversed(groups[root])}
+            while path:
+                current = next(reversed(path))
+                name = next(path[current], None)
+                if name is None:
+                    del path[current]
+                    finished[current] = None
+                elif name in path and groups[name]:
+                    line = self._group_lines[name]
+                    self.add_mistake(line, f"groups.{name}", "contains itself", "groups that end in members")
+                    groups[name] = ()
+                elif name in groups and name not in path and name not in finished:
+                    path[name] = reversed(groups[name])
+        return list(finished)
 
-    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
-        """Reject YAML tags: with `!db`, users mean "not db", and the usual advice to quote it would not help."""
+    def _check_depth(self, groups: Mapping[str, tuple[str, ...]], innermost_first: list[str]) -> None:
+        depths: dict[str, int] = {}
+        for name in innermost_first:
+            depths[name] = 1 + max((depths.get(each, 0) for each in groups[name]), default=0)
+            if depths[name] == MAX_DEPTH + 1:
+                message = f"groups.{name}: has groups nested more than {MAX_DEPTH} deep; expected fewer levels"
+                self.signing_errors.append((self._group_lines[name], message))
+
+    def _scalar(self, node: Node, path: str, expected: str, parse: Callable[[str], _T]) -> _T | None:
+        """The parsed value, or None after an error."""
+        # With the YAML tag `!db`, users mean "not db", and the usual advice to quote it would not help.
         if node.tag.startswith("!"):
             self.add_mistake(line_of(node), path, f"is {short_repr(node.tag)} ({NO_EXCEPTIONS})", expected)
-            return iter(())
-        return super()._value(node, path, expected, check)
+            return None
+        return next(self._value(node, path, expected, lambda text: parse(text or "")), None)
 
     def _mapping(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
         entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")
@@ -230,33 +236,21 @@ class RulesParser(YamlReader):
             if word in ("tcp", "udp") and any(each[:1].isdigit() for each in words):
                 warning = f"ports: {word} stands for all ports of {word.upper()}; a single one is written 53/{word}"
                 self.warnings.append((line_of(item), warning))
-            for found in self._value(item, "ports", _PORTS, lambda text: read_service(text or "")):
-                assert isinstance(found, tuple)
-                yield from found
+            yield from self._scalar(item, "ports", _PORTS, read_service) or ()
 
     def _names(self, node: Node, where: str) -> tuple[str, ...]:
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
             self.add_mistake(line_of(node), where, "is an empty list", _NAMES)
-        found = (name for item in nodes for name in self._value(item, where, _NAMES, self._name_reader(line_of(item))))
-        return tuple(dict.fromkeys(map(str, found)))
+        names = (self._name(where, line_of(item), item) for item in nodes)
+        return tuple(dict.fromkeys(name for name in names if name is not None))
 
-    def _optional_value(
-        self, entries: Entries, name: str, expected: str, check: Callable[[str], object]
-    ) -> Iterator[object]:
-        if name in entries:
-            _, node = entries[name]
-            yield from self._value(node, name, expected, lambda text: check(text or ""))
-
-    def _name_reader(self, line: int) -> Callable[[str | None], str]:
-        """Returns a function that parses a name, and records the first line that uses it."""
-
-        def check(text: str | None) -> str:
-            name = canonical_name(text or "")
+    def _name(self, where: str, line: int, node: Node) -> str | None:
+        """Parse a name, and record the first line that uses it. None after an error."""
+        name = self._scalar(node, where, _NAMES, canonical_name)
+        if name is not None:
             self._lines[name] = min(line, self._lines.get(name, line))
-            return name
-
-        return check
+        return name
 
 
 def _last_line(node: Node) -> int:

@@ -2,63 +2,58 @@
 
 A peer masquerades the IPv4 packets of devices from `export --static`, and of all devices towards members of release
 1.2. So other members accept the peer's address wherever the peer or one of these devices is allowed. Only the peer can
-tell these packets apart, so it filters them, and its own, before the NAT.
+tell these packets apart, so it filters them, and its own, before the NAT. Sets of entities (members, devices,
+subnets) are bitmaps, as in `access.py`.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable
 
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.rules.access import Access, indexes
+from smeg.rules.access import Access, Bitmap, group_by_service, indexes
 from smeg.rules.entities import Kind, Network
-from smeg.rules.services import EVERYTHING, Service
-from smeg.rules.targets import Sources, Target
+from smeg.rules.targets import Target
+
+Destinations = frozenset[Network]
+Sender = Target
+"""An egress chain has the form of an ingress chain: `networks` selects the packets, here by their source, and
+`everything` and `services` have the addresses that are allowed at the other end."""
 
 
 class Senders(Struct, frozen=True):
-    """In these targets the roles are swapped: `networks` has the sender, and the other fields have destinations."""
-
-    devices: tuple[Target, ...] = ()
-    own: Target | None = None
+    devices: tuple[Sender, ...] = ()
+    own: Sender | None = None
     """None if this node serves no device."""
-    filtered: Sources = frozenset()
+    filtered: Destinations = frozenset()
     """The destinations to filter: those that could mistake this node for one of its devices."""
 
 
 def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) -> Senders:
-    local = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
-    devices = tuple(_sender(access, own, index, everything=0) for index, entity in local if entity.kind is Kind.DEVICE)
-    member = next((index for index, entity in local if entity.kind is Kind.MEMBER), None)
-    if not devices or member is None:
+    # This node, its devices and its subnets: the entities for which it enforces the rules.
+    local = {i: entity.kind for i, entity in enumerate(access.entities) if entity.is_protected_by(own)}
+    devices = tuple(_sender(access, own, i, always_allowed=0) for i, kind in local.items() if kind is Kind.DEVICE)
+    own_index = next((i for i, kind in local.items() if kind is Kind.MEMBER), None)
+    if not devices or own_index is None:
         return Senders()
     shared = (network for entity in access.entities if entity.kind is Kind.NETWORK for network in entity.networks)
-    always_allowed = sum(1 << index for index, _ in local)
-    return Senders(devices, _sender(access, own, member, always_allowed), _ipv4((*mesh_networks, *shared)))
+    this_node = _sender(access, own, own_index, always_allowed=sum(1 << i for i in local))
+    return Senders(devices, this_node, filtered=_ipv4((*mesh_networks, *shared)))
 
 
-def _sender(access: Access, own: NodeKey, index: int, everything: int) -> Target:
-    """`everything` is the bitmap of the entities that the sender reaches regardless of the rules."""
+def _sender(access: Access, own: NodeKey, index: int, always_allowed: Bitmap) -> Sender:
+    def addresses(bitmap: Bitmap) -> Destinations:
+        in_mesh = (access.entities[i] for i in indexes(bitmap) if access.entities[i].kind is not Kind.OUTSIDE)
+        return _ipv4(network for entity in in_mesh for network in access.ownership.addresses(entity, viewers=(own,)))
 
-    def addresses(bitmap: int) -> Sources:
-        entities = (access.entities[each] for each in indexes(bitmap))
-        in_mesh = (each for each in entities if each.kind is not Kind.OUTSIDE)
-        return _ipv4(network for each in in_mesh for network in access.ownership.addresses(each, (own,)))
-
-    destinations: defaultdict[Service, int] = defaultdict(int)
-    for each in (each for each in access.resolved if each.sources >> index & 1):
-        if each.rule.services == EVERYTHING:
-            everything |= each.destinations
-        else:
-            for service in each.rule.services:
-                destinations[service] |= each.destinations
-    services = {service: addresses(bitmap & ~everything) for service, bitmap in sorted(destinations.items())}
-    allowed = {service: found for service, found in services.items() if found}
-    return Target(tuple(_ipv4(access.entities[index].networks)), everything=addresses(everything), services=allowed)
+    unrestricted, by_service = group_by_service(access.grants_from(index))
+    unrestricted |= always_allowed
+    further = {service: addresses(bitmap & ~unrestricted) for service, bitmap in sorted(by_service.items())}
+    services = {service: destinations for service, destinations in further.items() if destinations}
+    return Sender(tuple(_ipv4(access.entities[index].networks)), everything=addresses(unrestricted), services=services)
 
 
-def _ipv4(networks: Iterable[Network]) -> Sources:
+def _ipv4(networks: Iterable[Network]) -> frozenset[Network]:
     return frozenset(each for each in networks if each.version == 4)

@@ -17,6 +17,9 @@ Protocol = Literal["icmp", "tcp", "udp"]
 _PORT_RANGE = re.compile(r"([0-9]{1,5})(?: ?- ?([0-9]{1,5}))?(?:/(tcp|udp))?")
 _RANGE_SIGN = re.compile(r"(?<=[0-9])\s*(?:[-\u2010-\u2015\u2212\u2026]|\.\.\.?|to)\s*(?=[0-9])")
 _SEPARATOR = re.compile(r"(?:[\s,;:/|&+]|\band\b|\bor\b|\bports?\b)+")
+_COLON_RANGE = re.compile(r"([0-9]{4,5}):([0-9]{4,5})")
+_MAX_COLON_SPAN = 1000
+"""iptables writes a range with a colon, but to Docker `3000:8080` is two ports. Only a short span counts as a range."""
 _PROTOCOLS: tuple[Protocol, ...] = ("tcp", "udp")
 
 
@@ -75,10 +78,11 @@ def _suggestion(word: str) -> str:
         return f" ({NO_EXCEPTIONS})"
     if word in ("*", "all", "any"):
         return " (to allow all ports, leave this field out)"
-    # iptables writes a range with a colon, but `80:8080` is two ports to Docker.
-    if (found := re.fullmatch(r"([0-9]{4,5}):([0-9]{4,5})", word)) and 0 < int(found[2]) - int(found[1]) <= 1000:
+    found = _COLON_RANGE.fullmatch(word)
+    if found and 0 < int(found[2]) - int(found[1]) <= _MAX_COLON_SPAN:
         return f" (did you mean {found[1]}-{found[2]}?)"
-    if guesses := _guess_services([each for each in _SEPARATOR.split(_RANGE_SIGN.sub("-", word)) if each]):
+    words = _SEPARATOR.split(_RANGE_SIGN.sub("-", word))
+    if guesses := _guess_services([each for each in words if each]):
         return f" (did you mean {guesses[0] if len(guesses) == 1 else '[' + ', '.join(guesses) + ']'}?)"
     near = get_close_matches(word[:40], (*_WELL_KNOWN, "icmp"), 1, cutoff=0.75) if word.isalpha() else []
     return f" (did you mean {near[0]}?)" if near else ""
@@ -88,19 +92,19 @@ def _guess_services(words: list[str]) -> list[str]:
     """Guess the services for words such as `tcp 22 80`, where a protocol applies to the ports. Empty if ambiguous."""
     protocols = [each for each in words if each in _PROTOCOLS]
     ports = [each for each in words if each not in _PROTOCOLS]
-    if not ports:
+    if not ports:  # tcp udp
         return list(dict.fromkeys(protocols))
     if not all(_PORT_RANGE.fullmatch(each) or each in (*_WELL_KNOWN, "icmp", "ping") for each in ports):
         return []
-    if not protocols:
+    if not protocols:  # ssh 80
         return list(dict.fromkeys(ports))
-    if not all(map(_PORT_RANGE.fullmatch, ports)):
+    if not all(map(_PORT_RANGE.fullmatch, ports)):  # udp ssh
         return []
-    if len(set(protocols)) == 1:
+    if len(set(protocols)) == 1:  # tcp 22 80
         return list(dict.fromkeys(f"{each}/{protocols[0]}" for each in ports))
-    if len(ports) == 1:
+    if len(ports) == 1:  # tcp udp 53
         return ports
-    alternates = protocols in (words[::2], words[1::2]) and len(ports) == len(protocols)
+    alternates = len(ports) == len(protocols) and protocols in (words[::2], words[1::2])  # tcp 22 udp 53
     return [f"{port}/{protocol}" for port, protocol in zip(ports, protocols, strict=True)] if alternates else []
 
 
@@ -111,9 +115,8 @@ def overlap(one: Service, other: Service) -> bool:
 def union(services: Iterable[Service]) -> Services:
     found: list[Service] = []
     for service in sorted(services):
-        before = found[-1] if found else None
-        if before is not None and before.protocol == service.protocol and service.first <= before.last + 1:
-            found[-1] = Service(service.protocol, before.first, max(before.last, service.last))
+        if found and found[-1].protocol == service.protocol and service.first <= found[-1].last + 1:
+            found[-1] = Service(service.protocol, found[-1].first, max(found[-1].last, service.last))
         else:
             found.append(service)
     return tuple(found)
@@ -129,10 +132,9 @@ def intersection(services: Services, others: Services) -> Services:
 
 
 def without(services: Services, others: Services) -> Services:
-    remaining = list(services)
     for other in others:
-        remaining = [piece for service in remaining for piece in _subtract(service, other)]
-    return tuple(remaining)
+        services = tuple(piece for service in services for piece in _subtract(service, other))
+    return services
 
 
 def _subtract(service: Service, other: Service) -> Iterable[Service]:

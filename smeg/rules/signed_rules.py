@@ -11,7 +11,7 @@ An older version ignores each rule that it does not understand. That fails close
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
 
@@ -23,7 +23,7 @@ from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import MAX_VALUE_BYTES, Setting
 from smeg.errors import LocalError
-from smeg.model.settings.rules_value import end_of_trial
+from smeg.model.settings.rules_value import MAX_UNPACKED, end_of_trial
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes
@@ -35,21 +35,24 @@ from smeg.rules.parser import MAX_TEXT, VERSION, Rules, read
 from smeg.rules.rule_tests import run_tests
 from smeg.untrusted_json import parse_json
 
-_MAX_UNPACKED_BYTES = 8 * MAX_TEXT
 _HEADROOM = 256
 """Characters of a text, and bytes of a value, that stay free for the version comment and for `until`."""
 
 
 class SignedRules(Struct, frozen=True, dict=True):
     text: str | None
-    """None if the mesh has no rules."""
+    """None if the mesh has no rules, which allows everything."""
     names: Names = field(default_factory=dict)
     until: int = 0
-    """When the rules are rolled back unless an admin confirms them, in Unix seconds; 0 for never."""
+    """The end of a *trial* in Unix seconds, when the rules are rolled back unless an admin confirms them; else 0."""
 
     @cached_property
     def rules(self) -> Rules | None:
         return read(self.text).rules if self.text is not None else None
+
+    @property
+    def used_names(self) -> Iterable[str]:
+        return self.rules.lines.keys() if self.rules is not None else ()
 
     def numbered(self, version: int) -> SignedRules:
         """The same rules, with the version in a comment, by which `rules apply` detects a lost update. An existing
@@ -67,15 +70,12 @@ class SignedRules(Struct, frozen=True, dict=True):
         return self._without_version() == other._without_version()
 
     def _without_version(self) -> SignedRules:
-        if self.text is None:
-            return self
-        lines = (line for line in LINE_BREAK.split(self.text) if not VERSION.fullmatch(line))
-        return replace(self, text="\n".join(lines).rstrip("\n"))
+        lines = (line for line in LINE_BREAK.split(self.text or "") if not VERSION.fullmatch(line))
+        return self if self.text is None else replace(self, text="\n".join(lines).rstrip("\n"))
 
     def networks(self) -> dict[Network, str]:
         """The networks in the rules, each with its name there: a prefix, or `mesh:NAME`."""
-        names = self.rules.lines if self.rules is not None else ()
-        found = ((as_network(each), name) for name in names for each in self.names.get(name, (name,)))
+        found = ((as_network(each), name) for name in self.used_names for each in self.names.get(name, (name,)))
         return {network: name for network, name in found if network is not None}
 
     def access(self, entities: Sequence[Entity]) -> Access:
@@ -83,6 +83,7 @@ class SignedRules(Struct, frozen=True, dict=True):
 
 
 NO_RULES = SignedRules(None)
+DENY_ALL = SignedRules("")
 
 
 def pack(signed: SignedRules, longest: int = MAX_VALUE_BYTES) -> bytes:
@@ -103,7 +104,7 @@ def unpack(value: bytes) -> SignedRules:
     if not value:
         return NO_RULES
     try:
-        match parse_json(zlib.decompressobj().decompress(value, _MAX_UNPACKED_BYTES)):
+        match parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)):
             case {"text": str(text), "names": dict(names), "until": int(until)}:
                 ids = {name: tuple(map(str, bound)) for name, bound in names.items()}
                 return SignedRules(text, ids, end_of_trial(until))
@@ -113,11 +114,10 @@ def unpack(value: bytes) -> SignedRules:
 
 
 def rules_of(setting: Setting | None) -> SignedRules:
-    """The rules in a setting. If they cannot be read, nothing is allowed."""
     try:
         return unpack(setting.value) if setting is not None else NO_RULES
     except ValueError:
-        return SignedRules("")
+        return DENY_ALL
 
 
 class CheckedRules(Struct, frozen=True):
@@ -136,7 +136,7 @@ def check_proposal(
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
     checked = check(text, entities, meshes, current, former)
     if not checked.mistakes:
-        pack(checked.signed, MAX_VALUE_BYTES - _HEADROOM)
+        pack(checked.signed, longest=MAX_VALUE_BYTES - _HEADROOM)  # Raises if the value is too long.
     return checked
 
 
@@ -154,7 +154,7 @@ def check(
     parsed = read(text)
     if parsed.mistakes and detect_foreign_file(text):
         return CheckedRules(SignedRules(text), parsed.mistakes)
-    names = NameLookup(parsed.rules, entities, meshes, current.names, former)
+    names = NameLookup(parsed.rules, entities, meshes, current=current.names, former=former)
     signed = SignedRules(text, names.ids)
     if mistakes := sorted({*parsed.mistakes, *parsed.signing_errors, *names.mistakes}):
         return CheckedRules(signed, mistakes)
@@ -170,16 +170,18 @@ def check(
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
-    """Bind each mapped subnet (1:1 NAT) in the rules to those of its parts that other lines name, like ids to a name.
-    Members infer that a subnet covers its parts only for unmapped addresses."""
-    names = signed.rules.lines if signed.rules is not None else ()
-    named = {name: network for name in names if (network := as_network(name)) is not None}
-    with_parts = with_named_networks(entities, {network: name for name, network in named.items()})
+    """Make a mapped prefix (1:1 NAT) in the rules cover the narrower prefixes in it that the rules also name, as
+    members infer that only for real prefixes. If the rules name the mapped 10.9.0.0/24 and 10.9.0.5, then `names` binds
+    10.9.0.0/24 to both."""
+    networks = {name: network for name in signed.used_names if (network := as_network(name)) is not None}
+    with_parts = with_named_networks(entities, {network: name for name, network in networks.items()})
     subnets = (entity for entity in with_parts if entity.kind is Kind.NETWORK)
-    mapped = NetworkIndex((each, each) for subnet in subnets for each in subnet.mapped_prefixes)
-    found = {name: tuple(map(str, mapped.inside(network))) for name, network in named.items() if mapped.at(network)}
-    wider = {name: parts for name, parts in found.items() if len(parts) > 1}
-    return replace(signed, names={**signed.names, **wider}) if wider else signed
+    mapped = NetworkIndex((prefix, str(prefix)) for subnet in subnets for prefix in subnet.mapped_prefixes)
+    bindings = dict(signed.names)
+    for name, network in networks.items():
+        if mapped.at(network) and len(covered := mapped.inside(network)) > 1:
+            bindings[name] = tuple(covered)
+    return replace(signed, names=bindings) if bindings != signed.names else signed
 
 
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
@@ -197,11 +199,11 @@ def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
 
 
 def _warnings(access: Access, rules: Rules) -> Diagnostics:
-    """Warnings for names that match nothing now, and may be misspelt."""
+    """Warnings for names without effect: sources that cannot connect, and tags, sites and subnets that nobody has."""
     known = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
     known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
     in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
-    in_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
+    in_allow_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
     found: Diagnostics = []
     for rule in rules.allow:
         for name in rule.sources:
@@ -216,19 +218,16 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
         elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
             if not has_public(network):
                 found.append((line, f"{name}: no member shares this subnet now"))
-            elif name in in_rules:
+            elif name in in_allow_rules:
                 message = f"{name}: no member shares this subnet now; a rule cannot open a part of the internet"
                 found.append((line, message))
-    return found + _tags_in_other_spellings(access, rules)
+    return [*found, *_tags_in_other_spellings(access, rules)]
 
 
-def _tags_in_other_spellings(access: Access, rules: Rules) -> Diagnostics:
+def _tags_in_other_spellings(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
     """Release 1.2 signed non-ASCII tags without normalising them. Such a tag matches only after it is granted again."""
-    found: Diagnostics = []
     for entity in access.entities:
         for tag in {label_or_text(each) for each in entity.tags} - entity.tags:
             if (name := f"tag:{tag}") in rules.lines:
                 fix = f"run `smeg-cli grant {entity.name} --tag {readable(tag)}`"
-                message = f"{name}: {entity.name} has it in a spelling that no rule matches; {fix}"
-                found.append((rules.lines[name], message))
-    return found
+                yield rules.lines[name], f"{name}: {entity.name} has it in a spelling that no rule matches; {fix}"

@@ -2,22 +2,21 @@
 devices, its shared subnets and the internet. Filtering at the destination means that a member cannot gain access by
 changing its own software.
 
-Sets of entities (members, devices, subnets) are bitmaps, as in `access.py`. The IPv4 packets of a *masqueraded* device
-get the source address of its peer (`senders.py`).
+Sets of entities (members, devices, subnets) are bitmaps, as in `access.py`. A node *protects* the entities for which it
+filters. The IPv4 packets of a *masqueraded* device get the source address of its peer (`senders.py`).
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from functools import cache, cached_property
 
 from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
-from smeg.rules.access import DNS, Access, indexes
+from smeg.rules.access import DNS, Access, Bitmap, group_by_service, indexes
 from smeg.rules.entities import Entity, Kind, Network, contains, without_mapped_subnets
-from smeg.rules.services import EVERYTHING, Service, overlap
+from smeg.rules.services import Service, overlap
 
 Sources = frozenset[Network]
 
@@ -53,11 +52,8 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     if not any(target.is_self for target in result):
         # A node that has left or was evicted keeps its interface for a moment, and allows nothing.
         result = (Target((), is_self=True), *result)
-    if any(entity.kind is Kind.INTERNET for entity in protected.values()):
-        return result
-    # An exit node may see these devices with this node's address, so their internet traffic is filtered here, too.
-    exit_users = builder.own_devices & access.where(lambda entity: entity.has_default_route)
-    return (*result, builder.target(access.internet_index, among=exit_users) if exit_users else Target(()))
+    is_exit_node = any(entity.kind is Kind.INTERNET for entity in protected.values())
+    return result if is_exit_node else (*result, builder.internet_for_own_devices())
 
 
 def _longest_prefix(entity: Entity) -> int:
@@ -70,28 +66,28 @@ class _TargetBuilder:
 
     def __init__(self, access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> None:
         self._access = access
-        self.own_devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
-        self._masqueraded_by_others = access.where(lambda entity: entity.is_masqueraded) & ~self.own_devices
+        self._own_devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
+        self._masqueraded_by_others = access.where(lambda entity: entity.is_masqueraded) & ~self._own_devices
         self._hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
         self._host_networks = _host_networks(access, mesh_networks)
         self._devices_outside = access.where(lambda entity: entity.kind is Kind.DEVICE and self._is_outside(entity))
-        self._addresses_of = cache(lambda index: access.ownership.addresses(access.entities[index], (own,)))
-        self._cached_sources: dict[tuple[int, int], Sources] = {}
+        self._owned_addresses = cache(lambda index: access.ownership.addresses(access.entities[index], (own,)))
+        self._cached_sources: dict[tuple[Bitmap, Bitmap], Sources] = {}
 
-    def target(self, index: int, among: int) -> Target:
-        """The target for the entity with this index. Only entities in the bitmap `among` count as sources."""
+    def internet_for_own_devices(self) -> Target:
+        """The internet target of a node that is no exit node. It may masquerade its devices' packets, and then the exit
+        node cannot tell who sent them. So the rules for these devices are enforced here, too."""
+        devices = self._own_devices & self._access.where(lambda entity: entity.has_default_route)
+        return self.target(self._access.internet_index, among=devices) if devices else Target(())
+
+    def target(self, index: int, among: Bitmap) -> Target:
+        """The target for the entity with this index. Only the entities in `among` count as sources."""
         entity = self._access.entities[index]
         is_self = entity.kind is Kind.MEMBER
-        unrestricted = 0
-        by_service: defaultdict[Service, int] = defaultdict(int)
+        unrestricted, by_service = group_by_service(self._access.grants_to(index))
         if is_self:
-            by_service.update(dict.fromkeys(DNS, self.own_devices))
-        for each in self._access.rules_to(index):
-            if each.rule.services == EVERYTHING:
-                unrestricted |= each.sources
-            else:
-                for service in each.rule.services:
-                    by_service[service] |= each.sources
+            for service in DNS:
+                by_service[service] |= self._own_devices
         # Masqueraded devices have no route to the internet.
         masqueraded = 0 if entity.kind is Kind.INTERNET else self._masqueraded_by_others
         services = {
@@ -102,20 +98,21 @@ class _TargetBuilder:
         everything = self._sources(unrestricted & among, masqueraded)
         return Target(entity.networks, is_self, everything, services, is_subnet=entity.kind is Kind.NETWORK)
 
-    def _sources(self, bitmap: int, masqueraded: int) -> Sources:
+    def _sources(self, bitmap: Bitmap, masqueraded: Bitmap) -> Sources:
         if (key := (bitmap, masqueraded)) not in self._cached_sources:
             self._cached_sources[key] = self._compute_sources(bitmap, masqueraded)
         return self._cached_sources[key]
 
-    def _compute_sources(self, bitmap: int, masqueraded: int) -> Sources:
+    def _compute_sources(self, bitmap: Bitmap, masqueraded: Bitmap) -> Sources:
         """The source addresses of some entities. Those that are in `masqueraded` also have that of their peer."""
-        if bitmap & self._hosts == self._hosts:
+        has_all_hosts = not self._hosts & ~bitmap
+        if has_all_hosts:
             # The mesh's networks replace the addresses of the single members and devices.
-            remaining = bitmap & (~self._hosts | self._devices_outside)
-            return self._host_networks.union(*map(self._addresses_of, indexes(remaining)))
-        peers = (node for i in indexes(bitmap & masqueraded) for node in self._access.entities[i].via)
-        peer_addresses = frozenset(address for node in peers for address in self._ipv4_by_member.get(node, ()))
-        return peer_addresses.union(*map(self._addresses_of, indexes(bitmap)))
+            not_replaced = ~self._hosts | self._devices_outside
+            return self._host_networks.union(*map(self._owned_addresses, indexes(bitmap & not_replaced)))
+        peers = (peer for i in indexes(bitmap & masqueraded) for peer in self._access.entities[i].via)
+        peer_addresses = frozenset(address for peer in peers for address in self._ipv4_by_member.get(peer, ()))
+        return peer_addresses.union(*map(self._owned_addresses, indexes(bitmap)))
 
     def _is_outside(self, device: Entity) -> bool:
         """The address of a masqueraded device may lie outside the mesh's networks, in a shared subnet."""
@@ -123,12 +120,13 @@ class _TargetBuilder:
 
     @cached_property
     def _ipv4_by_member(self) -> dict[NodeKey, list[Network]]:
-        members = (entity for entity in self._access.entities if entity.kind is Kind.MEMBER)
-        return {key: [each for each in one.networks if each.version == 4] for one in members for key in one.via}
+        members = {key: entity for entity in self._access.entities if entity.kind is Kind.MEMBER for key in entity.via}
+        return {key: [each for each in member.networks if each.version == 4] for key, member in members.items()}
 
 
 def _host_networks(access: Access, mesh_networks: Iterable[Network]) -> Sources:
-    """The parts of the mesh's networks that hold only members and devices."""
-    subnets = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
-    parts = (part for network in mesh_networks for part in without_mapped_subnets(network))
-    return frozenset(part for part in parts if not any(access.ownership.owns(each, part, ()) for each in subnets))
+    """The prefixes in the mesh's networks that hold only members and devices, because no shared subnet owns them."""
+    whole_subnets = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
+    prefixes = (prefix for network in mesh_networks for prefix in without_mapped_subnets(network))
+    owns = access.ownership.owns
+    return frozenset(each for each in prefixes if not any(owns(subnet, each, viewers=()) for subnet in whole_subnets))

@@ -1,6 +1,7 @@
 """Evaluates whether the access rules allow one connection, for `smeg-cli why` and the tests in a rules file.
 
-The packet filter sees addresses, not names. `Evaluator` adds the consequences to the name-based `Access`:
+The packet filter sees addresses, not names. This module adds the consequences to `Access`, which relates entities
+(members, devices and networks) by name:
 
 - An address belongs to one member, device or shared subnet (`ownership.py`). Other public addresses are the internet.
 - A source has the access of its owner, and of every *part* (a narrower prefix in the rules) that contains its address.
@@ -14,15 +15,16 @@ With `both_ways`, a subnet's hosts may open connections.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cached_property
+from functools import cached_property, reduce
 from ipaddress import IPv6Network
+from operator import or_
 
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
-from smeg.rules.access import DNS, Access, indexes
+from smeg.rules.access import DNS, Access, Bitmap, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.parser import ALL, Rule
@@ -58,9 +60,9 @@ class _Prefix(Struct, frozen=True):
         return Side(self.entity, self.index, address)
 
 
-class Evaluator:
-    """Resolves the canonical names in `asked` to sides, and judges connections between these. A tag, a site or a
-    private network that nobody has yet is evaluated as a *placeholder* entity with only that attribute."""
+class _SideResolver:
+    """Resolves names and addresses to sides. If a tag, a site or a private network in `asked` belongs to nobody yet, it
+    gets a *placeholder* entity with only that attribute."""
 
     def __init__(self, access: Access, asked: Iterable[str]) -> None:
         self._real_access = access
@@ -68,7 +70,6 @@ class Evaluator:
         placeholders = [each for name in dict.fromkeys(access.leaves(asked)) for each in self._placeholder(name)]
         self._access = access.with_entities(placeholders) if placeholders else access
         self._entities = self._access.entities
-        self._real_mask = access.all_entities
 
     def _placeholder(self, name: str) -> Iterator[Entity]:
         kind, _, value = name.partition(":")
@@ -81,22 +82,22 @@ class Evaluator:
 
     def sides(self, name: str, is_source: bool) -> list[Side]:
         found: list[Side] = []
-        for leaf in self._access.leaves([name]):
+        for leaf in self._access.leaves([name]):  # The name, or the names in a group.
             if (network := as_network(leaf)) is not None:
                 found += self.at(network, is_source)
-            elif leaf.startswith("mesh:"):
-                meshes = (each for each in self._access.networks_of(leaf) if is_source)
-                found += (Side(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
-            else:
+            elif not leaf.startswith("mesh:"):
                 access = self._real_access if leaf == ALL else self._access
                 found += map(self.side, indexes(access.bitmap(leaf)))
+            elif is_source:
+                meshes = self._access.networks_of(leaf)
+                found += (Side(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
         return list(dict.fromkeys(found))
 
     def side(self, index: int) -> Side:
         return Side(self._entities[index], index)
 
     def is_placeholder(self, side: Side) -> bool:
-        return side.index is not None and not self._real_mask >> side.index & 1
+        return side.index is not None and side.index >= len(self._real_access.entities)
 
     def at(self, network: Network, is_source: bool) -> list[Side]:
         """The sides with addresses in a network. If one of them contains all of it, that is the first."""
@@ -108,7 +109,7 @@ class Evaluator:
         if has_public(network):
             internet = replace(self.side(self._access.internet_index), address=network)
             return found if is_source else [internet, *found]
-        placeholders = (self.side(i) for i in indexes(self._access.bitmap(str(network)) & ~self._real_mask))
+        placeholders = filter(self.is_placeholder, map(self.side, indexes(self._access.bitmap(str(network)))))
         return found or [each for each in placeholders if each.entity.networks == (network,)]
 
     def _sides_in(self, network: Network) -> list[Side]:
@@ -117,8 +118,9 @@ class Evaluator:
         inner = [each.side_at(each.network) for each in subnets if each.network != network]
         if (owner := self._owner(network)) is None:
             return inner
-        # A shared subnet does not stand for other sites because their mapped subnets lie in it.
-        inner = [one for one in inner if one.entity.site == owner.entity.site or one.address == one.entity.real_prefix]
+        # Leave out other sites' subnets that lie in the network only by their mapped prefix.
+        site = owner.entity.site
+        inner = [side for side in inner if side.entity.site == site or side.address == side.entity.real_prefix]
         return [owner.side_at(network), *inner]
 
     def _owner(self, network: Network) -> _Prefix | None:
@@ -140,21 +142,20 @@ class Evaluator:
         in_mesh = ((i, one) for i, one in enumerate(self._real_access.entities) if one.kind is not Kind.OUTSIDE)
         return NetworkIndex((each, _Prefix(one, i, each)) for i, one in in_mesh for each in one.routed_networks)
 
+
+class Evaluator(_SideResolver):
+    """Judges connections between sides."""
+
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
         destination = self._destination_for(source.entity, destination)
-        one, other = source.entity, destination.entity
-        if reason := _exemption(one, other):
+        if reason := _exemption(source.entity, destination.entity):
             return Verdict(True, EVERYTHING, reason=reason)
-        if not one.can_initiate:
+        if not source.entity.can_initiate:
             return Verdict(False, (), reason="machines there cannot open connections to members")
         found = self._by_rules(source, destination, services)
-        if one.kind is Kind.DEVICE and other.kind is Kind.INTERNET and found.allowed and not one.has_default_route:
-            return replace(found, note="the file of this device has no route to the internet; that needs --exit")
-        if one.kind is Kind.DEVICE and other.kind is Kind.MEMBER and one.via & other.via:
-            found = replace(found, reached=union((*found.reached, *DNS)))
-            if not found.allowed and services != EVERYTHING and intersection(services, DNS):
-                return replace(found, allowed=True, reason="a phone may always send DNS queries to its peer")
+        if source.entity.kind is Kind.DEVICE:
+            return _adjust_for_device(found, source.entity, destination.entity, services)
         return found
 
     def _destination_for(self, source: Entity, destination: Side) -> Side:
@@ -171,15 +172,15 @@ class Evaluator:
 
     def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
         assert destination.index is not None
-        sources = self._matched_as(source, destination.entity)
-        rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
         if self._access.rules is None:
             return Verdict(True, EVERYTHING, self._access.resolved[0].rule)
+        sources = self._matched_as(source, destination.entity)
+        rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
         first = next((rule for rule in rules if intersection(rule.services, services)), None)
         return Verdict(first is not None, union(service for rule in rules for service in rule.services), first)
 
-    def _matched_as(self, source: Side, destination: Entity) -> int:
-        """The bitmap of the entities that a source's addresses match in the filter of the destination's member."""
+    def _matched_as(self, source: Side, destination: Entity) -> Bitmap:
+        """The entities that a source's addresses match in the filter of the destination's member."""
         ownership, viewers = self._real_access.ownership, destination.via
         if source.address is not None and not self.is_placeholder(source):
             found, addresses = 0, [source.address]
@@ -193,8 +194,7 @@ class Evaluator:
         return found
 
     @cached_property
-    def _members(self) -> dict[NodeKey, int]:
-        """The bitmap of each member."""
+    def _member_bitmaps(self) -> dict[NodeKey, Bitmap]:
         members = ((i, entity) for i, entity in enumerate(self._entities) if entity.kind is Kind.MEMBER)
         return {key: 1 << i for i, entity in members for key in entity.via}
 
@@ -204,31 +204,40 @@ class Evaluator:
         """The pairs that are allowed, or those that are refused. Most members are evaluated together, as a bitmap."""
         batched, others = 0, []
         for source in sources:
-            if source.index is not None and self._can_be_batched(source.entity):
+            if source.index is not None and self._batchable & (1 << source.index):
                 batched |= 1 << source.index
             else:
                 others.append(source)
         for destination in destinations:
             assert destination.index is not None
-            permitted = 0
-            for each in self._access.rules_to(destination.index):
-                if intersection(each.rule.services, services):
-                    permitted |= each.sources
-            # The destination's own members may be exempt from the rules.
-            exempt = sum(self._members.get(key, 0) for key in destination.entity.via)
-            candidates = batched & (permitted | exempt if allowed else ~permitted)
+            grants = self._access.grants_to(destination.index)
+            permitted = reduce(or_, (entities for entities, granted in grants if intersection(granted, services)), 0)
+            if allowed:
+                # The destination's own members may be exempt from the rules.
+                exempt = sum(self._member_bitmaps.get(key, 0) for key in destination.entity.via)
+                candidates = batched & (permitted | exempt)
+            else:
+                candidates = batched & ~permitted
             for source in (*map(self.side, indexes(candidates)), *others):
                 verdict = self.verdict(source, destination, services)
                 if verdict.allowed == allowed:
                     yield source, destination, verdict
 
-    def _can_be_batched(self, entity: Entity) -> bool:
-        """Whether this is a member that shares no subnet whose addresses the mesh routes to another site."""
-        return entity.kind is Kind.MEMBER and not entity.via & self._at_shadowed_sites
-
     @cached_property
-    def _at_shadowed_sites(self) -> set[NodeKey]:
-        return {key for entity in self._entities if entity.is_shadowed for key in entity.via}
+    def _batchable(self) -> Bitmap:
+        """The members that share no shadowed subnet."""
+        at_shadowed_sites = {key for entity in self._entities if entity.is_shadowed for key in entity.via}
+        return self._access.where(lambda entity: entity.kind is Kind.MEMBER and not entity.via & at_shadowed_sites)
+
+
+def _adjust_for_device(verdict: Verdict, device: Entity, destination: Entity, services: Services) -> Verdict:
+    if destination.kind is Kind.INTERNET and verdict.allowed and not device.has_default_route:
+        return replace(verdict, note="the file of this device has no route to the internet; that needs --exit")
+    if destination.kind is Kind.MEMBER and device.via & destination.via:
+        verdict = replace(verdict, reached=union((*verdict.reached, *DNS)))
+        if not verdict.allowed and services != EVERYTHING and intersection(services, DNS):
+            return replace(verdict, allowed=True, reason="a phone may always send DNS queries to its peer")
+    return verdict
 
 
 def is_same_location(one: Entity, other: Entity) -> bool:

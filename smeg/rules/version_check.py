@@ -1,5 +1,6 @@
 """Detects lost updates of the access rules by optimistic concurrency control: a rules file names the version that it is
-based on. A *trial* is a commit-confirmed version, which lapses unless an admin confirms it."""
+based on. A *trial* is a commit-confirmed version, which lapses unless an admin confirms it. A daemon may re-sign a
+change under a higher number: `change.number` is the original number, and `setting.version` the one that users see."""
 
 from __future__ import annotations
 
@@ -7,7 +8,6 @@ from collections.abc import Collection
 
 from smeg.errors import LocalError
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
-from smeg.model.settings.rules_value import summary
 
 HINT = "see the current rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
 
@@ -27,7 +27,8 @@ def base_version_conflict(state: MergedState, version: int | None) -> str | None
 
 def check_base(state: MergedState, version: int | None, own: Collection[bytes]) -> None:
     """Raise `LocalError` if the rules would overwrite a change that their author may not have seen. `own` are the
-    hashes of this admin's certificates. A text without a version may replace only this admin's own rules."""
+    hashes of this admin's certificates. A text without a version may replace only this admin's own rules. The caller
+    must have checked that no trial is running."""
     if (conflict := base_version_conflict(state, version)) is not None:
         raise LocalError("rules-changed", conflict, HINT)
     winner = state.winner
@@ -45,10 +46,10 @@ def check_base(state: MergedState, version: int | None, own: Collection[bytes]) 
 
 def _outdates(other: ChangeVersion, version: int, winner: ChangeVersion) -> bool:
     """Whether another admin's change invalidates a text that is based on this version."""
-    if not summary(other.setting).until:
-        return other.change.number > version
-    # A trial that has lapsed counts as never signed: it has changed nothing, and nothing is based on it.
-    return other.change.number == version and version >= winner.change.number
+    if other.is_trial:
+        # A lapsed trial has changed nothing. It invalidates only a text based on it, unless a later change has won.
+        return other.change.number == version and winner.change.number <= version
+    return other.change.number > version
 
 
 def later_version(state: MergedState, version: int | None) -> int | None:

@@ -18,7 +18,7 @@ from smeg.domains import external_domain
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
 from smeg.edges.disk.keyfiles import store_errors
 from smeg.edges.system.user_files import PUBLIC
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, suppress_codes
 
 _Edit = Callable[[Mapping[str, str]], dict[str, str]]
 """Takes the accepted domains, each with the id of its mesh, and returns the changed ones."""
@@ -36,21 +36,17 @@ def decline_domain(ask: Ask, domain: str, config_file: Path | None) -> ChangedDo
 
 def _change(ask: Ask, call: Call[ChangedDomain], config_file: Path | None, edit: _Edit) -> ChangedDomain:
     """Send `call`. If the daemon needs root, `edit` the file and retry. Undo the edit if the daemon does not see it."""
-    try:
+    if os.geteuid() != 0:
         return ask(call)
-    except SmegError as error:
-        if error.problem.code != NEEDS_ROOT or os.geteuid() != 0:
-            raise
+    with suppress_codes(NEEDS_ROOT):
+        return ask(call)
     folder = (config_file or default_config_file(True, {})).parent
     with store_errors(f"create the folder {folder}"):
         folder.mkdir(0o755, exist_ok=True)
     before = read_accepted(folder)
     write_accepted(folder, edit(before), PUBLIC)
-    try:
+    with suppress_codes(NEEDS_ROOT):
         return ask(call)
-    except SmegError as error:
-        if error.problem.code != NEEDS_ROOT:
-            raise
-        write_accepted(folder, before, PUBLIC)
-        hint = "name the configuration file of smeg-node with --config"
-        raise LocalError(NEEDS_ROOT, f"smeg-node does not read {folder / FILE}", hint) from None
+    write_accepted(folder, before, PUBLIC)
+    hint = "name the configuration file of smeg-node with --config"
+    raise LocalError(NEEDS_ROOT, f"smeg-node does not read {folder / FILE}", hint)

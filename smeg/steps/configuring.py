@@ -69,6 +69,14 @@ def load_config(file: Path | None) -> Config:
     return replace(config, state_dir=state_folder(config.state_dir))
 
 
+def config_or_defaults() -> Config:
+    """The standard configuration, or the defaults if it is invalid or this user cannot read it."""
+    try:
+        return load_config(None)
+    except LocalError:
+        return default_config()
+
+
 def default_config() -> Config:
     return defaults(socket.gethostname(), os.geteuid() == 0, os.environ)
 

@@ -16,11 +16,7 @@ class ConvergenceCheck:
 
     def record_response(self, response: Convergence) -> bool:
         """Count a response. Returns True once `STABLE_RESPONSES` in a row report convergence on the same digest."""
-        if response.get("converged") is not True:
-            self._stable_count = 0
-        elif response.get("digest") == self._digest:
-            self._stable_count += 1
-        else:
-            self._stable_count = 1
+        equal_before = self._stable_count if response.get("digest") == self._digest else 0
+        self._stable_count = equal_before + 1 if response.get("converged") is True else 0
         self._digest = response.get("digest")
         return self._stable_count >= STABLE_RESPONSES

@@ -16,7 +16,8 @@ _DEFAULT = "auto"
 
 
 def read_options(request: ConfigFileOptions, previous: ChosenOptions) -> FileOptions:
-    """Parse the options in `request`. A missing one keeps its `previous` value. Raises `LocalError`."""
+    """Parse the options in `request`. A missing one keeps its `previous` value. Raises `LocalError`.
+    The network `ranges` stands for the mapped subnets (1:1 NAT), which then replace the real IPv4 subnets."""
     with _option_errors("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
         words = _split_values(request.get("networks", previous["networks"]), MAX_NETWORKS)
         networks = tuple(word if word == RANGES else str(ip_network(word)) for word in words)
@@ -26,7 +27,7 @@ def read_options(request: ConfigFileOptions, previous: ChosenOptions) -> FileOpt
         endpoint = "" if text.lower() in ("", _DEFAULT) else str(public_endpoint(text))
     with _option_errors("dns", "write addresses such as 192.168.1.1, `mesh` for the peer, or only `none`"):
         words = _split_values(request.get("dns", previous["dns"]), MAX_DNS_SERVERS)
-        dns = tuple(word if word == MESH_DNS or words == [NO_DNS] else _dns_server(word) for word in words)
+        dns = (NO_DNS,) if words == [NO_DNS] else tuple(map(_dns_server, words))
     return FileOptions(networks, endpoint, request.get("mtu") or previous["mtu"] or 0, dns)
 
 
@@ -40,6 +41,8 @@ def _split_values(texts: Iterable[str], limit: int) -> list[str]:
 
 
 def _dns_server(text: str) -> str:
+    if text == MESH_DNS:
+        return text
     server = address(text)
     if server.is_unspecified or server.is_multicast:
         raise ValueError(f"{server} is not the address of a server")

@@ -29,14 +29,10 @@ def plan_files(
     """Combine the request with what the daemon reports about the device, its peer (this node) and the peer's host.
     Raises `LocalError` if the request cannot be met."""
     options = read_options(request, device["options"])
-    endpoints = [parse_endpoint(device["endpoint"])]
-    if options.endpoint:
-        chosen = public_endpoint(options.endpoint)
-        endpoints = [Endpoint(chosen.host, chosen.port or endpoints[0].port)]
-    if "spare" in device:
-        endpoints.append(parse_endpoint(best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))))
+    endpoints = _endpoints(device, options)
     addresses = {each: parse_networks([each.host]) or parse_networks(resolve(each.host)) for each in endpoints}
-    plan = FilePlan(device, peer, host, options, request.get("exit", device["exit"]), endpoints, addresses, request)
+    uses_exit = request.get("exit", device["exit"])
+    plan = FilePlan(device, peer, host, options, uses_exit, endpoints, addresses, request)
     if not plan.uses_exit:
         for network in parse_networks(options.networks):
             plan.check_routable(network)
@@ -44,6 +40,15 @@ def plan_files(
         message = "with --exit the file routes all networks, so --networks would have no effect"
         raise LocalError("bad-argument", message, "leave out --networks, or give --no-exit")
     return plan
+
+
+def _endpoints(device: PreparedDevice, options: FileOptions) -> list[Endpoint]:
+    own = parse_endpoint(device["endpoint"])
+    if options.endpoint:
+        chosen = public_endpoint(options.endpoint)
+        own = Endpoint(chosen.host, chosen.port or own.port)
+    backup = [best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))] if "spare" in device else []
+    return [own, *map(parse_endpoint, backup)]
 
 
 class FilePlan(Struct, frozen=True, dict=True):
@@ -59,6 +64,7 @@ class FilePlan(Struct, frozen=True, dict=True):
     addresses: dict[Endpoint, list[Network]]
     """The addresses of each endpoint, as networks with one address."""
     request: DeviceOptions | None = None
+    """The user's request, for warnings that suggest a similar command."""
 
     @property
     def mtu(self) -> int:
@@ -88,13 +94,14 @@ class FilePlan(Struct, frozen=True, dict=True):
         peer, host_routes = self.peer, parse_networks(self.host["routed"])
         on_peer = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
         via_members = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
-        if str(network) != ALL_MESHES and not is_within(network, collapse_networks([*on_peer, *via_members])):
+        is_reachable = str(network) == ALL_MESHES or is_within(network, collapse_networks([*on_peer, *via_members]))
+        if not is_reachable:
             reason = f"{peer['name']} neither shares this network nor reaches it through a member"
             hint = "`smeg-cli shares` lists the shared subnets; for the internet, use --exit"
-        elif not disjoint_from([network], self.endpoint_addresses):
+        elif any(map(network.overlaps, self.endpoint_addresses)):
             reason = "it contains an endpoint of the device, which would cause a routing loop"
             hint = "use its mapped subnet, which `smeg-cli shares` shows, or give another --endpoint"
-        elif not is_within(network, collapse_networks(on_peer)) and not disjoint_from([network], host_routes):
+        elif any(map(network.overlaps, host_routes)) and not is_within(network, collapse_networks(on_peer)):
             precedence = "which takes precedence over the shared subnet"
             reason = f"{peer['name']} has its own route to these addresses, {precedence}"
             hint = "use its mapped subnet, which `smeg-cli shares` shows"
@@ -104,8 +111,8 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @cached_property
     def requested_networks(self) -> list[Network]:
-        """The networks that the options ask for. The keyword `RANGES` leaves out real IPv4 subnets, and keeps only
-        mapped subnets (1:1 NAT), which cannot clash with the device's LAN."""
+        """The networks that the options ask for. The keyword `RANGES` keeps only mapped subnets (1:1 NAT, or "ranges"),
+        which cannot clash with the device's LAN, and leaves out real IPv4 subnets."""
         peer, chosen = self.peer, self.options.networks
         if RANGES in chosen:
             defaults = [each for each in peer["networks"] if each not in peer["without_range"]]
@@ -145,7 +152,8 @@ class FilePlan(Struct, frozen=True, dict=True):
         """A resolver of the peer that the device can query while the tunnel is down. Empty if the file gets none.
 
         Devices may also query it while the tunnel works. So it is added only if the tunnel is likely to fail (NAT or a
-        dynamic address), and never if it would bypass a DNS filter or receive the queries for split DNS domains.
+        dynamic address), and never if it would bypass a DNS filter (a local server, or one that is set for devices) or
+        receive the queries for split DNS domains outside the mesh's zone.
         """
         host = self.host
         if self.options.dns or not (self.is_behind_nat or self.has_host_name):
@@ -162,11 +170,9 @@ class FilePlan(Struct, frozen=True, dict=True):
         # The search list of a host may have the domains of its other meshes.
         zone = domain[domain.index(".") :]
         host_domains = [each for each in self.host["search_domains"] if not f".{each}".endswith(zone)]
-        routes_peer_lan = disjoint_from(shared, self.allowed_ips) != shared
-        return (
-            *([domain] if MESH_DNS in self.dns_servers else ()),
-            *(host_domains[:MAX_SEARCH_DOMAINS] if routes_peer_lan else ()),
-        )
+        routes_peer_lan = any(subnet.overlaps(routed) for subnet in shared for routed in self.allowed_ips)
+        mesh_domains = [domain] if MESH_DNS in self.dns_servers else []
+        return (*mesh_domains, *host_domains[:MAX_SEARCH_DOMAINS]) if routes_peer_lan else tuple(mesh_domains)
 
     @property
     def fqdn(self) -> str:

@@ -100,37 +100,36 @@ def _port_note(plan: FilePlan) -> str:
 
 
 def _routing_notes(plan: FilePlan) -> Iterator[str]:
-    unmapped = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
-    if clashing := [each for each in unmapped if each.version == 4 and is_within(each, plan.extra_networks)]:
+    # Subnets that the file may route by their real addresses, and not by a mapped subnet (1:1 NAT, or "range").
+    real_subnets = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
+    if clashing := [each for each in real_subnets if each.version == 4 and is_within(each, plan.extra_networks)]:
         yield (
             f"the file routes {_as_text(clashing)}: on another LAN with the same addresses, local machines are "
             "unreachable and wg-quick may not start; `--networks ranges` avoids that"
         )
     missing = [each for each in plan.requested_networks if not is_within(each, plan.allowed_ips)]
-    excess = disjoint_from(missing, plan.endpoint_addresses)
-    if looping := [each for each in missing if each not in excess]:
+    if looping := [each for each in missing if any(is_within(host, [each]) for host in plan.endpoint_addresses)]:
         yield (
             f"the file leaves out {_as_text(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
             "shows whether it has a mapped subnet"
         )
-    if excess:
+    if excess := [each for each in missing if each not in looping]:
         yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_as_text(excess)}; --exit routes all"
 
 
 def _dns_notes(plan: FilePlan) -> Iterator[str]:
     if plan.dns_servers[:1] != (MESH_DNS,):
-        yield (
-            "with this --dns the device cannot resolve the mesh's names, such as "
-            f"{plan.peer['name']}.{plan.peer['domain']}"
-        )
+        example = f"{plan.peer['name']}.{plan.peer['domain']}"
+        yield f"with this --dns the device cannot resolve the mesh's names, such as {example}"
     elif plan.host["runs_dns_server"] and not plan.host["has_device_dns"]:
         yield (
             "a DNS server listens on port 53 of this host, but devices use the servers in /etc/resolv.conf; to use "
             "that server, such as a Pi-hole, set `deviceDns` to its address and run `smeg-cli reload`"
         )
-    reachable = parse_networks((plan.peer["ipv4_network"], *plan.peer["shared_elsewhere"], *plan.peer["shared_here"]))
+    shared = parse_networks((*plan.peer["shared_elsewhere"], *plan.peer["shared_here"]))
+    forwarded_by_peer = [*parse_networks([plan.peer["ipv4_network"]]), *shared, *plan.requested_networks]
     for server in parse_networks(plan.options.dns):
-        is_reached = is_within(server, plan.allowed_ips) and is_within(server, (*reachable, *plan.requested_networks))
+        is_reached = is_within(server, plan.allowed_ips) and is_within(server, forwarded_by_peer)
         if is_private(address := str(server.network_address)) and not is_reached:
             yield f"the tunnel has no route to the DNS server {address}; see `smeg-cli share` and --networks"
 
@@ -138,13 +137,11 @@ def _dns_notes(plan: FilePlan) -> Iterator[str]:
 def _outage_notes(plan: FilePlan) -> Iterator[str]:
     if plan.is_behind_nat:
         yield "inside this node's own network the tunnel needs a router with hairpin NAT; otherwise turn it off there"
+    host = plan.endpoint.host
     if plan.has_host_name:
-        yield (
-            f"the WireGuard apps resolve {plan.endpoint.host} only once: when its address changes, turn the tunnel "
-            "off and on"
-        )
+        yield f"the WireGuard apps resolve {host} only once: when its address changes, turn the tunnel off and on"
     else:
-        yield f"if the address {plan.endpoint.host} changes, the device needs a new file; --endpoint takes a host name"
+        yield f"if the address {host} changes, the device needs a new file; --endpoint takes a host name"
     if plan.uses_exit:
         yield "while the tunnel is on but broken, the device has no internet"
     elif server := plan.fallback_dns_server:

@@ -1,6 +1,7 @@
 """Adds, renews and removes devices (plain WireGuard clients, such as phones), and builds their wg-quick config files.
 
 A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
+Older names in the JSON call a device a "static" or a "client".
 """
 
 from __future__ import annotations
@@ -38,9 +39,10 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
 from smeg.domains import DEFAULT_ZONE, without_zone
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.interface.wg_quick import DeviceFile, single_peer_config
 from smeg.model.devices.files import best_endpoint
+from smeg.model.devices.networks import disjoint_from, parse_networks
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
 from smeg.steps.configuring import load_config
@@ -55,13 +57,6 @@ class NewClient(Changed):
     expires: int
 
 
-def _dns_zone() -> str:
-    """The DNS zone in the configuration, or the default if this user cannot read the configuration."""
-    with suppress(LocalError):
-        return load_config(None).dns_zone
-    return DEFAULT_ZONE
-
-
 def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]) -> tuple[NewClient, str]:
     """Add a device for the older command `export --static`. Returns its name, address and expiry, and its config file,
     which holds the only copy of the private key."""
@@ -74,23 +69,20 @@ def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: 
     shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
     plan["routes"] = [*plan.get("routes", ()), *shared]
     client = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
-    return client, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, _dns_zone() if dns else "")
+    zone = DEFAULT_ZONE
+    with suppress(LocalError):  # This user may be unable to read the configuration.
+        zone = load_config(None).dns_zone if dns else ""
+    return client, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
 
 
 def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
-    """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one.
-
-    Subnets that overlap the mesh's network are left out. So are subnets that contain the file's `endpoint`,
-    because the tunnel would be routed through itself.
-    """
+    """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one. Subnets that
+    overlap the mesh's network are left out, and so are those that contain `endpoint`, to avoid a routing loop."""
     rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]
     networks = {ip_network(row["range"] or row["network"]) for row in rows}
-    excluded = [IPv4Network(plan["ipv4"])]
-    host, _, _ = endpoint.rpartition(":")
-    with suppress(ValueError):  # The host is not an IPv4 address.
-        excluded.append(IPv4Network(host))
+    endpoint_host, _, _ = endpoint.rpartition(":")
     ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
-    return [str(network) for network in ipv4 if not any(map(network.overlaps, excluded))]
+    return list(map(str, disjoint_from(ipv4, parse_networks((plan["ipv4"], endpoint_host)))))
 
 
 class NewFiles(NewClient):
@@ -132,39 +124,35 @@ def new_device(
     """
     mesh = options["mesh"]
     template = ask(DEVICE_TEMPLATE({"mesh": mesh}))
-    backup = options.get("spare") and without_zone(options["spare"] or "", _zones(template))
+    if backup := options.get("spare"):
+        backup = without_zone(backup, _zones(template))
     device = ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": backup}))
     plan = plan_files(options, device, template, ask(DEVICE_HOST({"mesh": mesh})), _resolve)
-    seed = _seed_in_bucket_of_peer(template)
-    key = device_key(seed)
-    wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)
-    arguments = _add_request(options, plan, wireguard)
     if public_key is None:
+        seed = _seed_in_bucket_of_peer(template)
+        key = device_key(seed)
+        private_key: str | None = wireguard_text(key.reveal())
+        arguments = _add_request(options, plan, wireguard_text(x25519_public(key)))
+        # This signature binds the key to this peer, so that no other peer can claim the device.
         arguments["proof"] = base64(create_proof(seed, template["mesh"]["id"], template["id"]))
+    else:
+        private_key, arguments = None, _add_request(options, plan, _checked_key(public_key))
     backup_notes = _backup_peer_notes(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)
     added = ask(RENEW_DEVICE({**arguments, "replaces": device.get("wireguard")}) if renew else ADD_DEVICE(arguments))
     try:
-        files = _build_files(plan, added, wireguard_text(key.reveal()) if public_key is None else None)
+        files = _build_files(plan, added, private_key)
         files["remarks"] += backup_notes
         yield files
     except BaseException as error:
         if not renew:
-            _roll_back(ask, mesh, added["name"], wireguard)
+            with suppress_codes("unknown-static", "device-changed"):  # Somebody has removed or renewed it meanwhile.
+                ask(DELETE_DEVICE({"mesh": mesh, "name": added["name"], "wireguard": arguments["wireguard"]}))
         elif isinstance(error, SmegError | OSError):
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
-
-
-def _roll_back(ask: Ask, mesh: str, name: str, wireguard: str) -> None:
-    """Remove a new device, unless somebody else has removed or renewed it meanwhile."""
-    try:
-        ask(DELETE_DEVICE({"mesh": mesh, "name": name, "wireguard": wireguard}))
-    except SmegError as error:
-        if error.problem.code not in ("unknown-static", "device-changed"):
-            raise
 
 
 def _resolve(host: str) -> list[str]:
@@ -271,16 +259,12 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     row = _find_device(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
     if row["added_here"] and (removed := _try_remove_own(ask, mesh, row["name"])):
         return removed
-    try:
-        evicted = ask(EVICT({"mesh": mesh, "node": row["address"]}))
-    except SmegError as error:
-        if error.problem.code != "not-an-admin":
-            raise
-        message = f"{row['name']} is a device of {row['first_peer']}, and this node is not an admin"
-        hint = f"run `smeg-cli device remove {mesh} {row['name']}` on {row['first_peer']}, or on an admin"
-        raise LocalError("not-an-admin", message, hint) from None
     name, address, peer = row["name"], row["address"], row["first_peer"]
-    return RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
+    with suppress_codes("not-an-admin"):
+        evicted = ask(EVICT({"mesh": mesh, "node": address}))
+        return RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
+    hint = f"run `smeg-cli device remove {mesh} {name}` on {peer}, or on an admin"
+    raise LocalError("not-an-admin", f"{name} is a device of {peer}, and this node is not an admin", hint)
 
 
 def own_device_name(ask: Ask, mesh: str, text: str) -> str:
@@ -306,12 +290,9 @@ def _zones(template: FileTemplate) -> tuple[str, ...]:
 
 def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """Remove a device of this node. Returns None if it has no such device."""
-    try:
+    with suppress_codes("unknown-static", "static-needs-peer"):
         deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
         return {"name": deleted["name"], "evicted": False, "changed": deleted["changed"]}
-    except SmegError as error:
-        if error.problem.code not in ("unknown-static", "static-needs-peer"):
-            raise
     return None
 
 

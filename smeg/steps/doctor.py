@@ -16,7 +16,7 @@ from smeg.answers.doctor.port_check import HOW_TO_PERSIST, commands_to_open, own
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS, MemberList, MemberRow
 from smeg.commands.meshes import TEST_PORTS
-from smeg.commands.node import STATUS
+from smeg.commands.node import STATUS, Status
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import may_be_public_ipv4, parse_endpoint
 from smeg.edges.firewalls.firewall_advice import active_firewalls
@@ -24,10 +24,10 @@ from smeg.edges.host_facts import collect_facts
 from smeg.edges.system.commands import find_program
 from smeg.edges.wireguard.programs import choose_program
 from smeg.edges.wireguard.version_check import slow_version
-from smeg.errors import LocalError, Problem, SmegError
+from smeg.errors import LocalError, SmegError
 from smeg.ports import DEFAULT_GOSSIP_PORT, peer_ports
 from smeg.replacing import replace
-from smeg.steps.configuring import default_config, load_config
+from smeg.steps.configuring import config_or_defaults, default_config, load_config
 from smeg.steps.inviting import may_be_admin
 
 _MAX_MEMBER_PORTS = 16
@@ -50,7 +50,7 @@ class Checkup(TypedDict):
 def commands_to_open_ports(ask: Ask, invitation_port: int = 0) -> list[str]:
     """The commands that open the active firewall for other members, judged by its rules alone, because there may be no
     member yet to probe it. `invitation_port` is the TCP port that serves an invitation code, or 0."""
-    config, _ = _config_or_defaults(None)
+    config = config_or_defaults()
     return commands_to_open(_with_firewalls(_gather_facts(ask, config, invitation_port), config), config)
 
 
@@ -60,8 +60,7 @@ def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
     members = ask(MEMBERS({"mesh": mesh})).get("members", [])
     if others_exist and len(members) < 2:
         return ""
-    config, _ = _config_or_defaults(None)
-    return "; ".join(lan_only_warning(name, members, config) or ())
+    return "; ".join(lan_only_warning(name, members, config_or_defaults()) or ())
 
 
 def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
@@ -74,8 +73,11 @@ def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
 
 def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
     """The results of all checks, and whether none of them found an error."""
-    config, errors = _config_or_defaults(config_file)
-    results = [Finding("config", State.WRONG, message, hint) for message, hint in errors]
+    results: list[Finding] = []
+    try:
+        config = load_config(config_file)
+    except LocalError as error:
+        config, results = default_config(), [Finding("config", State.WRONG, error.problem.message, error.problem.hint)]
     facts = _gather_facts(ask, config)
     facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
     results += check_host(_with_firewalls(facts, config), config)
@@ -85,10 +87,16 @@ def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
 
 
 def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:
-    daemon, error, endpoint_hosts = _daemon_facts(ask, config)
-    facts = collect_facts(config, daemon, error, endpoint_hosts)
+    try:
+        status = ask(STATUS({"mesh": None}))
+        member_lists = [ask(MEMBERS({"mesh": mesh.get("id", "")})) for mesh in status.get("meshes", [])]
+    except SmegError as error:
+        facts = collect_facts(config, daemon=None, daemon_error=error.problem, names=[])
+    else:
+        daemon = _daemon_facts(ask, config, status, member_lists)
+        facts = collect_facts(config, daemon, daemon_error=None, names=_endpoint_hosts(member_lists))
     program = find_program(choose_program(config.wireguard_program))
-    slow = slow_version(config.wireguard_program, daemon.wireguard_versions if daemon is not None else ())
+    slow = slow_version(config.wireguard_program, facts.daemon.wireguard_versions if facts.daemon else ())
     return replace(facts, program=program, slow_wireguard_go=slow, invitation_port=invitation_port)
 
 
@@ -105,7 +113,6 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
 
 def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest, ...]:
     """Ask members of each mesh to probe this host's ports. Takes five seconds if one of them does not respond."""
-
     if daemon is None or not daemon.backends & {"kernel", "userspace"}:
         # Without real interfaces, this host cannot receive the packets.
         return ()
@@ -123,31 +130,23 @@ def _test_port(ask: Ask, mesh: str, interface: str, port: int) -> MeshPortTest:
     return MeshPortTest(interface, port, tuple(response.get("tests", ())), unresponsive, too_old)
 
 
-def _config_or_defaults(config_file: Path | None) -> tuple[Config, list[tuple[str, str]]]:
-    """The configuration and no errors; or the defaults, and the error's message and hint."""
-    try:
-        return load_config(config_file), []
-    except LocalError as error:
-        return default_config(), [(error.problem.message, error.problem.hint)]
+def _endpoint_hosts(member_lists: list[MemberList]) -> list[str]:
+    """The host names and IPv4 addresses in the members' endpoints."""
+    members = (row for each in member_lists for row in each.get("members", []))
+    hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
+    return [host for host in hosts if host and not host.startswith("[")]
 
 
-def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
-    """The facts from the daemon or the error in asking it, and the host names in the members' endpoints."""
-    try:
-        status = ask(STATUS({"mesh": None}))
-        meshes = status.get("meshes", [])
-        member_lists = [ask(MEMBERS({"mesh": mesh.get("id", "")})) for mesh in meshes]
-    except SmegError as error:
-        return None, error.problem, []
+def _daemon_facts(ask: Ask, config: Config, status: Status, member_lists: list[MemberList]) -> DaemonFacts:
+    meshes = status.get("meshes", [])
     by_mesh = [(mesh, each.get("members", [])) for mesh, each in zip(meshes, member_lists, strict=True)]
-    members = [row for _, rows in by_mesh for row in rows]
     dns = status.get("names")
     dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
-    others = (row for row in members if not row.get("self"))
+    others = (row for _, rows in by_mesh for row in rows if not row.get("self"))
     ports = {endpoint.rpartition(":")[2] for row in others for endpoint in row.get("endpoints", ())}
     lan_only = (lan_only_warning(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh)
     non_admin = (mesh for mesh in meshes if not _may_invite(ask, mesh.get("id", "")))
-    daemon = DaemonFacts(
+    return DaemonFacts(
         version=str(status.get("version", "")),
         gossip_port=status["gossip"]["port"] if "gossip" in status else 0,
         problems=tuple((each["message"], each["hint"]) for each in status.get("problems", ())),
@@ -166,8 +165,6 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         lan_only_warnings=tuple(filter(None, lan_only)),
         non_admin_interfaces=frozenset(str(mesh.get("interface")) for mesh in non_admin),
     )
-    hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
-    return daemon, None, [host for host in hosts if host and not host.startswith("[")]
 
 
 def _may_invite(ask: Ask, mesh: str) -> bool:
@@ -185,6 +182,7 @@ def _is_other_public_peer(member: MemberRow) -> bool:
 
 
 def _has_own_devices(member_list: MemberList) -> bool:
+    """Whether this node is the current, primary or backup ("spare") peer of a device ("static")."""
     own = {member.get("name") for member in member_list.get("members", []) if member.get("self")}
     peers = (device.get(field) for device in member_list.get("statics", []) for field in ("via", "first_peer", "spare"))
     return not own.isdisjoint(peers)

@@ -27,7 +27,6 @@ from smeg.steps.granting import grant_hint, try_grant
 from smeg.steps.polling import poll_for
 
 EXIT_CHECK_SECONDS = 20.0
-"""Seconds that `exit use` waits for the exit node to respond."""
 _CHECK_TIMED_OUT = Problem("exit-no-answer", "the test of the exit node timed out", "allow more time with --timeout")
 
 
@@ -152,12 +151,9 @@ def advertise_exit(ask: Ask) -> bool:
 def check_not_withdrawn(exit_list: ExitList, node: str | None) -> None:
     """Raises `LocalError` if every exit node that matches `node` (None matches all) has withdrawn its route."""
     named_ids = _exit_ids_named(exit_list, node or "")
-
-    def is_named(row: Advertiser) -> bool:
-        return not node or row["node"] in named_ids
-
-    others = [row for row in exit_list.get("withheld", ()) if is_named(row) and row["state"] != "self"]
-    if others and not any(map(is_named, exit_list["exits"])):
+    withdrawn = (row for row in exit_list.get("withheld", ()) if not node or row["node"] in named_ids)
+    others = [row for row in withdrawn if row["state"] != "self"]
+    if others and not any(not node or row["node"] in named_ids for row in exit_list["exits"]):
         name, reason = others[0]["name"], others[0]["reason"]
         hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
         raise LocalError("no-exit", f"{name} is not available as an exit node: {reason}", hint)

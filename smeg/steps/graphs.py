@@ -41,16 +41,11 @@ class GraphFields(TypedDict):
 
 def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
     """The graph of some meshes, or of all. Raises `SmegError`."""
-    members = {}
-    devices = []
-    selected = []
-    all_meshes = ask(LIST_MESHES({})).get("meshes", [])
-    for name in meshes or [str(mesh.get("id", "")) for mesh in all_meshes]:
-        member_list = ask(MEMBERS({"mesh": name}))
-        mesh = member_list["mesh"]
-        selected.append(mesh)
-        members[str(mesh.get("id", ""))] = member_list.get("members", [])
-        devices += member_list.get("statics", [])
+    all_ids = [str(mesh.get("id", "")) for mesh in ask(LIST_MESHES({})).get("meshes", [])]
+    member_lists = [ask(MEMBERS({"mesh": name})) for name in meshes or all_ids]
+    selected = [each["mesh"] for each in member_lists]
+    members = {str(each["mesh"].get("id", "")): each.get("members", []) for each in member_lists}
+    devices = [device for each in member_lists for device in each.get("statics", [])]
     names = {mesh.get("name") for mesh in selected}
     routes = ask(ROUTES({"mesh": None})).get("routes", [])
     return graph_of(selected, members, [row for row in routes if row.get("mesh") in names], devices)

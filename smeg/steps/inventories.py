@@ -38,11 +38,8 @@ def inventory(ask: Ask, mesh: str) -> dict[str, Any]:
     variables = {}
     for name, row in hosts.items():
         tags = _tags(row)
-        variables[name] = {
-            "ansible_host": row["address"],
-            "smeg_tags": tags,
-            **{f"smeg_{field}": row.get(field) for field in _EXPORTED_FIELDS},
-        }
+        exported = {f"smeg_{field}": row.get(field) for field in _EXPORTED_FIELDS}
+        variables[name] = {"ansible_host": row["address"], "smeg_tags": tags, **exported}
         for group in (f"state_{row['state']}", f"role_{row['role']}", *(f"tag_{tag}" for tag in tags)):
             groups.setdefault(group.replace("-", "_"), []).append(name)
     return {**{group: {"hosts": names} for group, names in sorted(groups.items())}, "_meta": {"hostvars": variables}}

@@ -9,7 +9,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.invitations import INVITE, LIST_TOKENS, AdmissionArguments, InviteRequest, TokenRow, Tokens
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
-from smeg.documents.endpoints import is_private, parse_endpoint
+from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.edges.serving.code_offering import offer_token, request_port_mapping
 from smeg.edges.serving.control_client import default_socket
 from smeg.edges.serving.control_group import group_of
@@ -18,7 +18,6 @@ from smeg.local.codes.short_codes import Code, easiest_endpoint, lan_endpoint
 from smeg.ports import in_words, inviter_ports
 
 CODE_SECONDS = 600
-"""Seconds for which a code is valid."""
 CODE_TOKEN_SECONDS = 3600
 """The lifetime of the token that a code fetches. It is longer, to allow for clock skew."""
 
@@ -43,9 +42,7 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | N
     group can serve codes on the same port at the same time.
     """
     token = new_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
-    rows = ask(MEMBERS({"mesh": permissions["mesh"]})).get("members", [])
-    published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
-    endpoints = list(map(parse_endpoint, published))
+    endpoints = _own_endpoints(ask, permissions["mesh"])
     endpoint = easiest_endpoint(endpoints)
     if endpoint is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
@@ -53,8 +50,14 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | N
     lan = lan_endpoint(endpoints, endpoint)
     local = lan or endpoint
     number, words = offer_token(token, CODE_SECONDS, local.port, group_of(control_socket or default_socket()))
-    router_mapping = request_port_mapping(local.port) if is_private(local.host) and _uses_port_mapping(ask) else None
-    return Code(number, words, endpoint, lan) if router_mapping is None else Code(number, words, router_mapping, local)
+    if is_private(local.host) and _uses_port_mapping(ask) and (mapped := request_port_mapping(local.port)):
+        return Code(number, words, mapped, local)
+    return Code(number, words, endpoint, lan)
+
+
+def _own_endpoints(ask: Ask, mesh: str) -> list[Endpoint]:
+    own_rows = (row for row in ask(MEMBERS({"mesh": mesh})).get("members", []) if row.get("self") is True)
+    return [parse_endpoint(str(each)) for row in own_rows for each in row.get("endpoints") or []]
 
 
 def _uses_port_mapping(ask: Ask) -> bool:

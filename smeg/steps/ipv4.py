@@ -8,17 +8,19 @@ from __future__ import annotations
 
 from smeg.commands.declaration import Ask
 from smeg.commands.shares import IPV4, SET_IPV4, SHARES, SignedIpv4Network
-from smeg.errors import LocalError
+from smeg.errors import LocalError, suppress_codes
 from smeg.steps.granting import hint_with_admins
 
 NO_IPV4 = "none"
 """Stands for the IPv4 network of a mesh that has none."""
+_PRESENT_NETWORK = ""
 
 
 def enable_ipv4(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
     """Give all members IPv4 addresses. For `network` and the result, see `sign_ipv4_network`. Raises `LocalError`."""
     signed = sign_ipv4_network(ask, mesh, network)
-    if signed["range"]:
+    is_admin = bool(signed["range"])
+    if is_admin:
         return signed
     if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
         hint = hint_with_admins(ask, mesh, "run `smeg-cli ipv4 on` on an admin's machine")
@@ -34,15 +36,10 @@ def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
 
 
 def sign_ipv4_network(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
-    """Sign the IPv4 network of a mesh: `network`, `NO_IPV4`, or the mesh's present network if `network` is empty.
-
-    On a node that is not an admin, this raises `LocalError` if `network` is a network, and else returns an empty
-    `range`.
-    """
-    try:
+    """Sign the IPv4 network of a mesh: a prefix, `NO_IPV4`, or `_PRESENT_NETWORK`. Only an admin can sign. On another
+    node a prefix raises `LocalError`. The other two return an empty `range`, because a request can replace them."""
+    tolerated = ["not-an-admin"] if network in (_PRESENT_NETWORK, NO_IPV4) else []
+    with suppress_codes(*tolerated):
         signed = ask(SET_IPV4({"mesh": mesh, "range": network}))
-    except LocalError as error:
-        if error.problem.code != "not-an-admin" or network not in ("", NO_IPV4):
-            raise
-        return {"range": "", "changed": False}
-    return {"range": signed["range"], "changed": signed.get("changed", True)}
+        return {"range": signed["range"], "changed": signed.get("changed", True)}
+    return {"range": "", "changed": False}

@@ -11,7 +11,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.routes import Trace
 from smeg.commands.rules import ALLOWED
 from smeg.edges.system.commands import c_locale_environment
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.steps.granting import hint_with_admins
 
 _NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
@@ -44,13 +44,10 @@ def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
 
 def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
     """The problem if the access rules of a mesh on the path deny pings from this node. Otherwise None."""
-    try:
+    verdict = None
+    with suppress_codes(*_NO_VERDICT_CODES):
         verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
-    except LocalError as error:
-        if error.problem.code not in _NO_VERDICT_CODES:
-            raise
-        return None
-    if verdict.get("allowed", True) or all(step["mesh"] != verdict["mesh"] for step in path["steps"]):
+    if not verdict or verdict.get("allowed", True) or all(step["mesh"] != verdict["mesh"] for step in path["steps"]):
         return None
     source, mesh = verdict["from"], verdict["mesh"]
     others = "" if verdict["services"] == "nothing" else f"; they allow only {verdict['services']}"

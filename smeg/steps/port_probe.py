@@ -15,14 +15,13 @@ from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.routes import WHY, Trace
 from smeg.commands.rules import Allowed, Connection
 from smeg.edges.underlay.pings import ping_once
-from smeg.errors import LocalError
+from smeg.errors import suppress_codes
 from smeg.rules.services import read_service
 from smeg.steps.network_namespace import shares_namespace_with_daemon
 
 CONNECT_SECONDS = 5.0
 """TCP sends three SYNs in this time, which lets an idle tunnel complete its handshake."""
 _PING_TIMEOUT_SECONDS = 2.0
-_NOT_ONE_MACHINE_CODES = ("unknown-node", "ambiguous-node", "bad-argument")
 
 
 class ConnectAttempt(TypedDict):
@@ -73,12 +72,9 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
 
 def _trace(ask: Ask, text: str) -> Trace | None:
     """The daemon's response to `why`. None if the text names no single machine, but a group, a tag or a network."""
-    try:
+    with suppress_codes("unknown-node", "ambiguous-node", "bad-argument"):
         return ask(WHY({"destination": text}))
-    except LocalError as error:
-        if error.problem.code in _NOT_ONE_MACHINE_CODES:
-            return None
-        raise
+    return None
 
 
 def _is_this_node(trace: Trace | None) -> bool:

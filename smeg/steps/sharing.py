@@ -10,7 +10,7 @@ from typing import TypedDict
 
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
-from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ShareRow, WithheldShare
+from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ShareRequest, ShareRow, WithheldShare
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.documents.endpoints import Endpoint
@@ -76,19 +76,13 @@ def share_network(
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
     warnings = share_warnings(networks, site_label, [row for row in shares if row["node"] != own_id], routes)
     own_sites = [row["site"] or site_label for row in shares if (row["node"], row["network"]) == (own_id, net)]
-    is_new = site_label not in own_sites
-    warn(warnings, is_new)
+    warn(warnings, site_label not in own_sites)
+
     permitted = _obtain_permission(ask, meshes, own_id, networks)
-    request = SHARE(
-        {"network": net, "site": site_label, "translated": translate, "range": mapped_subnet, "both_ways": both_ways}
-    )
-    saved = ask(request)
-    changed = saved.get("changed", True) or not all(row["may_share"] for row in permitted)
-    # Match the options too, because the row of an earlier `share` may still be listed. IPv6 rows have no site.
-    options = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
-    options |= {"range": mapped_subnet} if mapped_subnet else {}
-    wanted = {"node": own_id, "network": net, "both_ways": both_ways, **options}
-    rows, withheld = _await_rows(ask, wanted, len(permitted))
+    is_newly_permitted = any(not mesh["may_share"] for mesh in permitted)
+    request = ShareRequest(network=net, site=site_label, translated=translate, range=mapped_subnet, both_ways=both_ways)
+    changed = ask(SHARE(request)).get("changed", True) or is_newly_permitted
+    rows, withheld = _await_rows(ask, _expected_fields(request, own_id), len(permitted))
     problems = _why_unpublished(ask, net, withheld) if len(rows) < len(permitted) else []
     to_route = [mesh for mesh in permitted if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
     return {
@@ -137,6 +131,16 @@ def _obtain_permission(ask: Ask, meshes: list[MeshOfShare], own_id: str, network
     raise LocalError("share-not-allowed", f"this node may not share {networks[0]} yet", hint)
 
 
+def _expected_fields(request: ShareRequest, own_id: str) -> dict[str, object]:
+    """The fields of the new share's rows. They include the options, because an earlier share may still be listed."""
+    fields: dict[str, object] = {"node": own_id, **request}
+    if not request["range"]:
+        del fields["range"]
+    if ip_network(request["network"]).version == 6:  # IPv6 subnets have no site and no NAT.
+        del fields["site"], fields["translated"]
+    return fields
+
+
 def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[list[ShareRow], list[WithheldShare]]:
     """Poll `shares` until `count` rows have the `wanted` fields. Returns the matching advertised and withheld rows."""
 
@@ -169,9 +173,8 @@ def mentions_subnet(message: str, subnet: str) -> bool:
 
 def _container_problems(ask: Ask, net: str) -> list[ProblemRow]:
     status = ask(STATUS({}))
-    if net not in status.get("blocked_subnets", ()):
-        return []
-    return [each for each in status["problems"] if each["code"] == CONTAINERS_BLOCKED.code]
+    is_blocked = net in status.get("blocked_subnets", ())
+    return [each for each in status["problems"] if each["code"] == CONTAINERS_BLOCKED.code] if is_blocked else []
 
 
 def _router_routes(net: str, meshes: Sequence[MeshOfShare]) -> list[RouterRoute]:

@@ -29,7 +29,7 @@ from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.logins import read_login, save_login
 from smeg.edges.underlay.addresses import connect, may_be_overlay
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import load_config
 from smeg.steps.granting import name_for_command, not_an_admin
@@ -123,8 +123,6 @@ class AddRequest:
 
 
 class AddJob:
-    """The process of adding one machine."""
-
     def __init__(self, request: AddRequest, new_machine: NewMachine) -> None:
         self._request = request
         self._local = request.local
@@ -155,7 +153,7 @@ class AddJob:
             save_login(login, member["node"], address_of(self._mesh, member))
         except LocalError as error:
             self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
-        # If the node only responded after its status was read, the connectivity problems in that status are stale.
+        # If the node only responded after its status was read, the symptoms (unreachable members) in it are stale.
         report = remote_status if has_replied else remote_status.without_symptoms()
         return AddResult(
             name=member["name"],
@@ -168,14 +166,12 @@ class AddJob:
 
     def _is_member(self) -> bool:
         """Whether both daemons list the machine as a member."""
-        try:
+        status = None
+        with suppress_codes("daemon-not-running", "not-ready"):
             status = self._machine.status()
-        except LocalError as error:
-            if error.problem.code in ("daemon-not-running", "not-ready"):
-                return False
-            raise
-        is_in_mesh = any(mesh.id == self._mesh for mesh in status.meshes)
-        return is_in_mesh and find_member(self._local, self._mesh, status.node) is not None
+        if status is None or all(mesh.id != self._mesh for mesh in status.meshes):
+            return False
+        return find_member(self._local, self._mesh, status.node) is not None
 
     def _start_as_member(self) -> _UpOutput:
         self._progress("it is a member already")
@@ -186,9 +182,10 @@ class AddJob:
         forwarded = self._machine.connection.forward_to(self._local_gossip_endpoint())
         via = [] if forwarded is None else [str(forwarded)]
         token = self._local.ask(INVITE({**self._request.admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via}))
-        up = None
+        is_token_used = False
         try:
             up = self._run_up("-", token=token["token"])  # "-" reads the token from standard input.
+            is_token_used = not up.already
         except LocalError as error:
             if forwarded is None and error.problem.code == "no-answer":
                 message = f"its sshd refuses to forward a port, and it reaches no member: {error.problem.message}"
@@ -197,7 +194,7 @@ class AddJob:
                 raise LocalError("no-forwarding", message, hint) from None
             raise
         finally:
-            if up is None or up.already:
+            if not is_token_used:
                 self._cancel_token(token["id"])
         return up
 
@@ -212,8 +209,7 @@ class AddJob:
 
     def _local_gossip_endpoint(self) -> Endpoint:
         host = "127.0.0.1"
-        # The default `*` does not parse as an address. It and an unreadable configuration both fall back to loopback.
-        with suppress(LocalError, ValueError):
+        with suppress(LocalError, ValueError):  # The configuration may be unreadable, or have the default `*`.
             address = ip_address(load_config(None).gossip_address)
             host = host if address.is_unspecified else str(address)
         return Endpoint(host, int(self._local.ask(STATUS({}))["gossip"]["port"]))
@@ -222,19 +218,16 @@ class AddJob:
         arguments = ["up", "--no-invite", argument, *([f"--name={self._request.name}"] if self._request.name else [])]
         run_up = partial(self._machine.cli, _UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
         address = self._public_endpoint()
-        try:
+        with suppress_codes("usage"):
             # This machine pings first. Its NAT would drop the new node's ping, and the tunnel would fall back to TCP.
             up = run_up("--no-ping", *([f"--public-endpoint={address}"] if address else []))
-        except LocalError as error:
-            if error.problem.code != "usage":
-                raise
-            # Release 1.3 has neither of the two options.
             if address:
-                self._progress(f"its smeg-cli is too old to set `publicEndpoint: {address}`; add that by hand")
-            return run_up()
+                self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
+            return up
+        # Release 1.3 has neither of the two options.
         if address:
-            self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
-        return up
+            self._progress(f"its smeg-cli is too old to set `publicEndpoint: {address}`; add that by hand")
+        return run_up()
 
     def _set_ipv4_address(self) -> bool:
         """Configure the requested IPv4 address, if any. Returns whether the new node's configuration has changed."""
@@ -272,12 +265,10 @@ class AddJob:
         address = address_behind_nat(connection.dialled, connection.accepted_at)
         if address is None or self._request.is_for_clients or may_be_overlay(address):
             return None
-        try:
-            return None if "publicEndpoint" in self._machine.cli(_ConfigCheckOutput, "config", "check").set else address
-        except LocalError as error:
-            if error.problem.code == "config-unreadable":
-                return address
-            raise
+        with suppress_codes("config-unreadable"):
+            if "publicEndpoint" in self._machine.cli(_ConfigCheckOutput, "config", "check").set:
+                return None
+        return address
 
     def _await_stable_replies(self, status: _StatusOutput, up: _UpOutput) -> MemberRow:
         """Wait until the new member responds without ssh. Raises `LocalError` with a diagnosis if it does not."""
@@ -285,16 +276,17 @@ class AddJob:
         dial_error = None if dialled is None else _dial_error(Endpoint(dialled.host, status.gossip.port))
         is_dialable = dialled is not None and dial_error is None
         stable_for = 0.0 if is_dialable else _STABLE_SECONDS
-        node, last_failure, reason = status.node, time.monotonic(), "the test was interrupted"
+        last_failure, reason = time.monotonic(), "the test was interrupted"
         for _ in poll_for(_REPLY_SECONDS + stable_for, _POLL_SECONDS):
             if self._interrupted.is_set():
                 break
-            if failure := why_unreachable(self._local, self._mesh, node):
+            if failure := why_unreachable(self._local, self._mesh, status.node):
                 last_failure, reason = time.monotonic(), failure
-            elif time.monotonic() >= last_failure + stable_for and (row := find_member(self._local, self._mesh, node)):
-                if dial_error:
-                    self._notes.append(dial_error)
-                return row
+                continue
+            is_stable = time.monotonic() >= last_failure + stable_for
+            if is_stable and (member := find_member(self._local, self._mesh, status.node)):
+                self._notes += [dial_error] if dial_error else []
+                return member
         observation = f"it has joined, but {reason}" + (f"; {dial_error}" if dial_error else "")
         local = convert(self._local.ask(STATUS({"mesh": self._mesh})), DaemonReport)
         raise unreachable_error(observation, status, local, self._port_advice(status, up), dial_error is not None)

@@ -24,8 +24,9 @@ class BuildStager:
         self._progress = progress
         self._paced = paced
         machine.info.check_installable()
+        # The `release_blockers` are the reasons why the machine cannot run a self-contained build.
         self._build = builds.for_architecture(machine.info.processor, machine.info.release_blockers)
-        self._compiles = self._build.is_sources and self._check_sources().compiles
+        self._compiles = self._check_sources().compiles if self._build.is_sources else False
 
     def _check_sources(self) -> SourceBuildCheck:
         self._progress("checking its Python and its package index")

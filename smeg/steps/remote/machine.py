@@ -29,8 +29,10 @@ _INSTALL_SECONDS = 900.0
 _CHECK_SOURCES_SECONDS = 600.0
 _TIMEOUT_STATUS = 124  # The exit status of timeout(1).
 _PASSWORD_ATTEMPTS = 3
+_ROOT_HINT = "log in as root, or as a user who may run all commands with sudo"
 _SYSTEM_PATH = "PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"
 _STDIN_MARKER = "smegmesh-input-begins"
+_MARKER_LINE = f"{_STDIN_MARKER}\n".encode()
 _SKIP_TO_MARKER = f'until read -r line || exit; [ "$line" = {_STDIN_MARKER} ]; do :; done'
 """Discards standard input up to the marker. If sudo has not read the password, the command must not get it."""
 _RUN_SCRIPT = f'{_SKIP_TO_MARKER}; {_SYSTEM_PATH}; umask 022; "$@"'
@@ -119,8 +121,6 @@ class RemoteMesh(Struct, frozen=True):
 
 
 class RemoteStatus(Struct, frozen=True):
-    """The fields of `smeg-cli status` that are needed here."""
-
     node: str
     uptime: float
     problems: list[Problem]
@@ -139,27 +139,23 @@ class RemoteMachine:
         self.connection = connection
         self._sudo: list[str] = []
         self._password_line = b""
-        self.info = self._check()
+        self.refresh_info()
 
-    def _check(self) -> MachineInfo:
+    def refresh_info(self) -> MachineInfo:
         output = self._run(["sh", "-s", "check"], installer_text().encode())
         try:
-            return MachineInfo.parse(output.text)
+            self.info = MachineInfo.parse(output.text)
         except ValueError as error:
             reason = output.reason if output.status else error
             raise LocalError("remote-failed", f"the installer cannot check that machine: {reason}") from None
-
-    def refresh_info(self) -> MachineInfo:
-        self.info = self._check()
         return self.info
 
     def become_root(self, ask_password: AskPassword) -> None:
         """Find out how to run commands as root. All later commands except the upload run that way."""
         if self._run(["id", "-u"]).text.strip() == "0":
             return
-        hint = "log in as root, or as a user who may run all commands with sudo"
         if self._run(["command", "-v", "sudo"]).status:
-            raise LocalError("needs-root", "this user is not root, and sudo is not installed", hint)
+            raise LocalError("needs-root", "this user is not root, and sudo is not installed", _ROOT_HINT)
         # With `-k`, sudo does not rely on an earlier password, which could expire between two commands.
         self._sudo = ["sudo", "-k", "-n"]
         # sudo has the same exit status for every refusal, so only its untranslated message tells them apart.
@@ -167,21 +163,24 @@ class RemoteMachine:
         if output.status and "must have a tty" in output.errors:
             hint = "log in as root, or add `Defaults:USER !requiretty` for this user there, with visudo"
             raise LocalError("needs-root", "sudo has the setting requiretty, and so refuses commands by ssh", hint)
+        if output.status:
+            self._use_password(ask_password, output)
+
+    def _use_password(self, ask_password: AskPassword, last_attempt: Output) -> None:
         for _ in range(_PASSWORD_ATTEMPTS):
-            if not output.status:
-                break
-            password = ask_password(self.connection.label)
-            if password is None:
+            if (password := ask_password(self.connection.label)) is None:
                 hint = "run this at a terminal to type a password, or log in as root"
-                break
+                raise LocalError("needs-root", f"sudo refuses: {last_attempt.reason}", hint)
             self._sudo, self._password_line = ["sudo", "-k", "-S", "-p", ""], f"{password}\n".encode()
             # Send no marker here: after a wrong password, sudo would read it as a second attempt.
-            output = self.connection.run(self._as_root("true"), self._password_line)
-        if output.status:
-            raise LocalError("needs-root", f"sudo refuses: {output.reason}", hint)
+            last_attempt = self.connection.run(self._as_root("true"), self._password_line)
+            if not last_attempt.status:
+                return
+        raise LocalError("needs-root", f"sudo refuses: {last_attempt.reason}", _ROOT_HINT)
 
     def _run(self, command: Sequence[str], stdin: bytes = b"", seconds: float = COMMAND_SECONDS) -> Output:
-        return self.connection.run(self._as_root(_RUN_SCRIPT, command), self._stdin_prefix() + stdin, seconds)
+        stdin = self._password_line + _MARKER_LINE + stdin
+        return self.connection.run(self._as_root(_RUN_SCRIPT, command), stdin, seconds)
 
     def _run_with_progress(self, command: Sequence[str], seconds: float, progress: Progress) -> Output:
         """Run one of smegmesh's scripts, and report its progress lines, such as a wait for apt."""
@@ -191,14 +190,11 @@ class RemoteMachine:
                 progress(line[0].lower() + line[1:].removesuffix(_PROGRESS_SUFFIX))
 
         shell_line = self._as_root(_RUN_SCRIPT, command)
-        return self.connection.run_streaming(shell_line, self._stdin_prefix(), seconds, report_step)
+        return self.connection.run_streaming(shell_line, self._password_line + _MARKER_LINE, seconds, report_step)
 
     def _as_root(self, script: str, arguments: Sequence[str] = ()) -> str:
         # sudo always gets `sh`, so that the same line of sudoers applies to every command.
         return shlex.join([*self._sudo, "sh", "-c", script, "sh", *arguments])
-
-    def _stdin_prefix(self) -> bytes:
-        return self._password_line + f"{_STDIN_MARKER}\n".encode()
 
     def upload(self, tar_file: Path, *, paced: bool = False) -> str:
         """Unpack a build or the sources into a new private folder, and return it. `paced` limits the rate."""

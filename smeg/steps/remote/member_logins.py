@@ -17,9 +17,9 @@ from smeg.edges.ssh.accounts import ssh_accounts
 from smeg.edges.ssh.connection import Connection
 from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.ssh.settings import MeshNames, Setting
-from smeg.errors import LocalError, SmegError
+from smeg.errors import SmegError
 from smeg.model.membership.name_resolution import Candidate, NameResolver
-from smeg.steps.configuring import default_config, load_config
+from smeg.steps.configuring import config_or_defaults
 from smeg.steps.remote.members import address_of
 from smeg.steps.remote.own_node import LocalNode
 
@@ -66,9 +66,4 @@ def _zone_of(local: LocalNode, listing: MemberList) -> str:
     """The mesh's DNS zone, such as `home.smeg`. It uses the mesh's id if two meshes have the same name."""
     mesh = listing["mesh"]
     same_name = [each for each in local.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]
-    try:
-        suffix = load_config(None).dns_zone
-    except LocalError:
-        # An ordinary user may be unable to read the configuration.
-        suffix = default_config().dns_zone
-    return f"{mesh['name'] if len(same_name) == 1 else mesh['id']}.{suffix}"
+    return f"{mesh['name'] if len(same_name) == 1 else mesh['id']}.{config_or_defaults().dns_zone}"

@@ -104,16 +104,24 @@ class Upgrader:
             return self.upgrade_machine(RemoteMachine(connection), member["node"], progress)
 
     def upgrade_machine(self, machine: RemoteMachine, node: str, progress: Progress) -> Outcome:
-        """The part of `upgrade` that follows the login."""
         info = machine.info
         outcome = plan(info, self.builds)
         if outcome.state != "planned":
             return outcome
-        # Only root can check whether sources can be built. A dry run needs no password for other builds.
+        # A dry run goes on only to check that sources can be built, which needs root and so perhaps a password.
         if self.dry_run and not self.builds.for_architecture(info.processor, info.release_blockers).is_sources:
             return outcome
+        stager = self._preflight(machine, node, progress)
+        if self.dry_run:
+            return outcome
+        overlooked = self._switch(machine, node, stager, progress)
+        notes = (f"; it reports a problem that its previous version did not check for: {each}" for each in overlooked)
+        return Outcome("upgraded", outcome.detail + "".join(notes))
+
+    def _preflight(self, machine: RemoteMachine, node: str, progress: Progress) -> BuildStager:
+        """Become root, and check that this is the right node and that the new version can be built and installed."""
         machine.become_root(self.ask_password)
-        old, status = info.manifest, machine.status()
+        old, status = machine.info.manifest, machine.status()
         assert old is not None
         if status.node != node:
             message = f"ssh has reached a different node, {status.node}"
@@ -121,12 +129,7 @@ class Upgrader:
         # The wireguard-go of Debian 12 has a small socket buffer. A copy at full speed overflows it, and the member
         # loses packets of all its tunnels. A self-contained installation brings a newer wireguard-go.
         may_overflow = not old.self_contained and any(mesh.backend == "userspace" for mesh in status.meshes)
-        stager = BuildStager(machine, self.builds, progress, paced=may_overflow)
-        if self.dry_run:
-            return outcome
-        overlooked = self._switch(machine, node, stager, progress)
-        notes = (f"; it reports a problem that its previous version did not check for: {each}" for each in overlooked)
-        return Outcome("upgraded", outcome.detail + "".join(notes))
+        return BuildStager(machine, self.builds, progress, paced=may_overflow)
 
     def _switch(self, machine: RemoteMachine, node: str, stager: BuildStager, progress: Progress) -> list[Problem]:
         """Stage, install, test and confirm the new version. Returns the problems that only the new version detects."""
