@@ -45,6 +45,7 @@ from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
 from smeg.messages import Leftovers, Reload, Shutdown
+from smeg.replacing import replace
 
 LEFTOVERS_BY_SIGNAL = {
     signal.SIGINT: Leftovers.NOTHING,
@@ -69,12 +70,11 @@ def production_environment(
     """Build the environment with real I/O, as opposed to the simulator's. Raises `LocalError`."""
 
     def for_config(changed: Config) -> ActorEnvironment:
-        environment = production_environment(changed, runtime, read_config, separation)
+        rebuilt = production_environment(changed, runtime, read_config, separation)
         configure_logs(changed.log_level, changed.log_format)
-        return environment
+        return rebuilt
 
-    has_interfaces = config.has_interfaces
-    return ActorEnvironment(
+    environment = ActorEnvironment(
         config,
         open_disk=lambda: _open_store(config, runtime),
         gossip=lambda keys: _gossip_actor(config, runtime, keys),
@@ -84,14 +84,20 @@ def production_environment(
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
         optional=optional_actors(config, runtime),
-        handshake_interval=HANDSHAKE_INTERVAL if has_interfaces else 0.0,
-        routed=used_ipv4 if has_interfaces else tuple,
-        notify_ready=notify_ready if has_interfaces else lambda _: notify(READY),
-        remove_later=lambda: remove_later(config.state_dir / LOCK_FILE) if has_interfaces else None,
+        notify_ready=lambda interfaces: notify(READY),
         read_config=read_config,
         for_config=for_config,
         no_rejoin_markers=NoRejoinMarkers(config.state_dir),
-        check_exit_use=check_no_other_vpn if has_interfaces else lambda: None,
+    )
+    if not config.has_interfaces:
+        return environment
+    return replace(
+        environment,
+        handshake_interval=HANDSHAKE_INTERVAL,
+        routed=used_ipv4,
+        notify_ready=notify_ready,
+        remove_later=lambda: remove_later(config.state_dir / LOCK_FILE),
+        check_exit_use=check_no_other_vpn,
     )
 
 
@@ -157,14 +163,7 @@ class _MainQueue:
         return self._queue.get()
 
 
-def serve(
-    config: Config, read: Callable[[], Config], clean_up_only: bool, separation: Separation = NOT_SEPARATED
-) -> Problem | None:
-    """Run until the Node actor finishes. Returns the fatal problem, if any. `read` reloads the configuration."""
-    runtime = ThreadedRuntime()
-    # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
-    events = _MainQueue()
-    node = Node(runtime, production_environment(config, runtime, read, separation), events.put, clean_up_only)
+def _install_signal_handlers(events: _MainQueue) -> None:
     output = OutputFiles()
 
     def stop(number: int, frame: object) -> None:
@@ -185,6 +184,16 @@ def serve(
     for number in LEFTOVERS_BY_SIGNAL:
         signal.signal(number, stop)
     signal.signal(signal.SIGHUP, hang_up)
+
+
+def serve(
+    config: Config, read: Callable[[], Config], clean_up_only: bool, separation: Separation = NOT_SEPARATED
+) -> Problem | None:
+    """Run until the Node actor finishes. Returns the fatal problem, if any. `read` reloads the configuration."""
+    runtime = ThreadedRuntime()
+    events = _MainQueue()
+    node = Node(runtime, production_environment(config, runtime, read, separation), events.put, clean_up_only)
+    _install_signal_handlers(events)
     if not clean_up_only:
         log("info", "starting", {"version": __version__, "name": config.name})
     runtime.start(node)

@@ -2,8 +2,8 @@
 routing, forwarding, and accept rules in foreign firewalls.
 
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
-2. `_reconcile` reads the host's state, computes the desired state (`plan_host`), and has `HostReconciler` apply it. It
-   runs again when an input changes, after netlink events, and periodically.
+2. `plan_host` gives each of the host's networks its role (the `Layout`), and computes the desired state, which
+   `HostReconciler` applies. This is repeated when an input changes, after netlink events, and periodically.
 3. `Outcome` evaluates the result: the problems for `status`, and which shared subnets and exit nodes may be advertised.
    `PendingCommands` then answers the commands that wait for it.
 4. Foreign routes and firewalls can still break the setup. So `RouteCheck` asks the kernel where sample packets would
@@ -12,7 +12,7 @@ routing, forwarding, and accept rules in foreign firewalls.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from functools import partial
 from ipaddress import ip_network
 from pathlib import Path
@@ -56,8 +56,7 @@ class _AclTables:
         self._reconciler = reconciler
         self.wanted: dict[str, m.FilterWanted] = {}
         self.changed_meshes: set[str] = set()
-        self._cleaned_interfaces: set[str] = set()
-        """The interfaces that are gone, and whose table has been removed."""
+        self._interfaces_without_table: set[str] = set()
 
     def has_owned_table(self) -> bool:
         """Whether any ACL has a copy with `flags owner`, which other processes cannot flush."""
@@ -76,11 +75,11 @@ class _AclTables:
 
     def remove_unused(self, gone_interfaces: set[str]) -> None:
         unused = gone_interfaces - {each.interface for each in self.wanted.values()}
-        self._cleaned_interfaces &= unused
-        for interface in unused - self._cleaned_interfaces:
+        self._interfaces_without_table &= unused
+        for interface in unused - self._interfaces_without_table:
             error = self._reconciler.tables.remove_rules(interface)
             if not error:
-                self._cleaned_interfaces.add(interface)
+                self._interfaces_without_table.add(interface)
 
 
 class HostActor(Actor):
@@ -106,7 +105,7 @@ class HostActor(Actor):
         self._startup_ends = runtime.now() + STARTUP_SECONDS
         self._exit_grace_ends = self._startup_ends
         """Until then, `status` does not complain that the kill switch has no exit node to send traffic to."""
-        self._reconciled_inputs: object = None
+        self._reconciled_inputs: tuple[object, ...] = ()
         self._times = CheckTimes()
         self._outcome: Outcome | None = None
         self._problems_by_code: dict[str, Problem] = {}
@@ -190,30 +189,40 @@ class HostActor(Actor):
 
     def _awaits_meshes(self, schedule: Schedule) -> bool:
         """Whether to delay reconciling after a restart. Without all meshes, it would remove routes that are in use."""
-        inherited = self._leftover_interfaces & mesh_interfaces() if self._leftover_interfaces else ()
         is_urgent = self._commands.waiting or self._meshes.has_kill_switch != self._reconciled_kill_switch
-        if is_urgent or self._meshes.has_inputs_for(inherited):
+        if is_urgent or not self._leftover_interfaces:
             return False
-        return not schedule.is_due(self._startup_ends)
+        knows_all_meshes = self._meshes.has_inputs_for(self._leftover_interfaces & mesh_interfaces())
+        return not knows_all_meshes and not schedule.is_due(self._startup_ends)
 
-    def _current_inputs(self) -> object:
-        meshes, has_acls = self._meshes, self._acls.has_owned_table()
-        return meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns, has_acls
+    def _current_inputs(self) -> tuple[object, ...]:
+        """An opaque snapshot of what the plan depends on, which is only compared to detect changes."""
+        meshes, owns_table = self._meshes, self._acls.has_owned_table()
+        return meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns, owns_table
 
     def _reconcile(self) -> Outcome:
-        meshes, existing, has_acls = self._meshes, mesh_interfaces(), self._acls.has_owned_table()
+        existing = mesh_interfaces()
         self._leftover_interfaces = set()
         self._reconciled_inputs = self._current_inputs()
-        self._sample_packets = meshes.tunnel_packets()
-        facts = self._refresh_host_state()
-        present = [mesh for mesh in meshes.on_host() if mesh.interface in existing]
-        compute_plan = partial(
-            plan_host, meshes.settings, present, facts, meshes.has_kill_switch, has_acls, meshes.gossip_ports
-        )
-        layout, plan = compute_plan()
+        self._sample_packets = self._meshes.tunnel_packets()
+        self._outcome = self._plan_and_apply(existing)
+        self._counters.host_checked(self._outcome)
+        self._check_direct_access(self._outcome.layout)
+        self._acls.remove_unused(self._meshes.interfaces - existing)
+        if self._meshes.has_kill_switch and not self._reconciled_kill_switch:
+            self.runtime.log("info", "the kill switch is on")
+        self._reconciled_kill_switch = self._meshes.has_kill_switch
+        return self._outcome
+
+    def _plan_and_apply(self, existing_interfaces: Container[str]) -> Outcome:
+        meshes, facts = self._meshes, self._refresh_host_state()
+        present = [mesh for mesh in meshes.on_host() if mesh.interface in existing_interfaces]
+        inputs = meshes.settings, present, facts, meshes.has_kill_switch
+        compute = partial(plan_host, *inputs, has_rules=self._acls.has_owned_table(), gossip_ports=meshes.gossip_ports)
+        layout, plan = compute()
 
         def plan_without_nftables() -> HostPlan:
-            _, unfiltered_plan = compute_plan(is_filtered=False)
+            _, unfiltered_plan = compute(is_filtered=False)
             return unfiltered_plan
 
         opens_firewalls = meshes.settings.opens_firewalls
@@ -221,25 +230,18 @@ class HostActor(Actor):
         before = self._outcome.applied.firewall_failures if self._outcome is not None else ()
         for failure in set(applied.firewall_failures) - set(before):
             self.runtime.log("warning", "another program's firewall was not changed", problem=failure)
-        self._outcome = Outcome(layout, plan, applied, meshes.dns.problem)
-        self._counters.host_checked(self._outcome)
-        self._check_direct_access(layout)
-        self._acls.remove_unused(meshes.interfaces - existing)
-        if meshes.has_kill_switch and not self._reconciled_kill_switch:
-            self.runtime.log("info", "the kill switch is on")
-        self._reconciled_kill_switch = meshes.has_kill_switch
-        return self._outcome
+        return Outcome(layout, plan, applied, meshes.dns.problem)
 
     def _check_direct_access(self, layout: Layout) -> None:
-        before = self._direct_access.unreadable
-        subnets = layout.routed_subnets
+        """Check the routed subnets of each mesh, except those that this node is forbidden to advertise there."""
+        before, subnets = self._direct_access.unreadable, layout.routed_subnets
         allowed = {mesh.interface: [each for each in subnets if each not in mesh.forbidden] for mesh in layout.meshes}
         self._direct_access.check(allowed)
         for error in set(self._direct_access.unreadable) - set(before):
             self.runtime.log("warning", "another program's firewall cannot be read", problem=error)
 
     def _refresh_host_state(self) -> HostFacts:
-        """Read the kernel's state, and adapt the route monitoring and the preemption of foreign VPNs to it."""
+        """Read the kernel's state. Adapt the route monitoring, and preempt any full-tunnel rule (`diversion`)."""
         endpoints = (ip_network(packet.destination) for packets in self._sample_packets.values() for packet in packets)
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
         facts = self._reconciler.refresh_facts(networks)
@@ -268,13 +270,11 @@ class HostActor(Actor):
 
     def _update_problems(self, schedule: Schedule) -> None:
         """Keep the first problem of each code. Blocked traffic is not reported while an exit node may still appear."""
-        self._problems_by_code = {}
-        kill_switch_problems = [self._meshes.blocked_problem()]
-        if self._outcome is not None:
-            kill_switch_problems.append(self._outcome.devices_blocked)
-            self._problems_by_code = {problem.code: problem for problem in reversed(self._outcome.problems)}
+        problems = self._outcome.problems if self._outcome is not None else ()
+        self._problems_by_code = {problem.code: problem for problem in reversed(problems)}
+        devices_blocked = self._outcome.devices_blocked if self._outcome is not None else None
         awaits_first_exit = self._meshes.has_kill_switch and not self._meshes.last_exit
-        for blocked in filter(None, kill_switch_problems):
+        for blocked in filter(None, (self._meshes.blocked_problem(), devices_blocked)):
             if awaits_first_exit and schedule.now < self._exit_grace_ends:
                 schedule.wake_at(self._exit_grace_ends)
             else:

@@ -50,8 +50,7 @@ class PortMappingActor(Actor):
         self._request_at = inf
         self._is_busy = False
         self._backoff = Backoff(None, FIRST_RETRY, LONGEST_RETRY, inf)
-        self._problem: Problem | None = None
-        """The first failure since the last success."""
+        self._first_failure: Problem | None = None
 
     def begin(self, now: float) -> Iterable[Message]:
         if self._announcements is not None:
@@ -85,7 +84,7 @@ class PortMappingActor(Actor):
         return []
 
     def problems(self) -> Iterable[Problem]:
-        return [self._problem] if self._problem is not None else []
+        return [self._first_failure] if self._first_failure is not None else []
 
     def release(self) -> None:
         self._thread.submit(self._mappings.close)
@@ -112,9 +111,9 @@ class PortMappingActor(Actor):
             mapped = answer.call.result()
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
-            self._problem = self._problem or error.problem
+            self._first_failure = self._first_failure or error.problem
             return [m.PortsMapped(mesh, None) for mesh in self._port_by_mesh]
-        self._problem = None
+        self._first_failure = None
         self._backoff.succeeded()
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
         # Skip the ports that were added while the request was running. The next request maps them.

@@ -31,12 +31,7 @@ PAUSE_FACTOR = 50.0
 class ProberActor(Actor):
     kind = ActorKind.PROBER
 
-    def __init__(
-        self,
-        runtime: Runtime,
-        targets: tuple[HostPort, ...],
-        networks: Iterable[IPv6Network] = (),
-    ) -> None:
+    def __init__(self, runtime: Runtime, targets: tuple[HostPort, ...], networks: Iterable[IPv6Network] = ()) -> None:
         super().__init__(runtime)
         self._targets = targets
         self._uplink_health = HealthCheck()
@@ -46,8 +41,7 @@ class ProberActor(Actor):
         self._networks = frozenset(networks)
         self._network_health = OfferedNetworks(self._networks)
         self._check_at = 0.0 if self._networks else None
-        self._last_cost = 0.0
-        """The seconds that the last dump of the routes took."""
+        self._last_dump_seconds = 0.0
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return []
@@ -79,8 +73,9 @@ class ProberActor(Actor):
         before = self._network_health.lost
         changed = self._network_health.record(read_route_coverage(self._networks), now)
         # Use the faster of the last two dumps, because the host may have been suspended during one.
-        cost = self.runtime.now() - now
-        self._check_at, self._last_cost = now + max(PROBE_INTERVAL, PAUSE_FACTOR * min(cost, self._last_cost)), cost
+        seconds = self.runtime.now() - now
+        self._check_at = now + max(PROBE_INTERVAL, PAUSE_FACTOR * min(seconds, self._last_dump_seconds))
+        self._last_dump_seconds = seconds
         if not changed:
             return []
         lost = self._network_health.lost

@@ -7,7 +7,7 @@ import gc
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import NoReturn
 
@@ -43,48 +43,51 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     restart loses no packets. `smeg-cli up` starts it as a service.
     """
     faulthandler.enable()
-    if restore_block:
-        if (problem := _restore_kill_switch(path, state_dir)) is not None:
-            _exit_with_error(problem)
-        return
-    if not (check or clean_up) and os.geteuid() == 0 and is_daemon_of_machine(path, state_dir) and is_down():
+    try:
+        if restore_block:
+            _restore_kill_switch(path, state_dir)
+        elif check:
+            _check_configuration(path, state_dir)
+        else:
+            _run_daemon(path, state_dir, clean_up)
+    except LocalError as error:
+        _exit_with_error(error.problem)
+
+
+def _check_configuration(path: Path | None, state_dir: Path | None) -> None:
+    refuse_replaced_files("actors", "smeg")
+    with _gc_paused():
+        from actors.node.config_file import ConfigFile
+    for note in ConfigFile(path, state_dir, _take_environment()).check():
+        click.echo(f"note: {note}", err=True)
+    click.echo("the configuration is valid")
+
+
+def _run_daemon(path: Path | None, state_dir: Path | None, clean_up: bool) -> None:
+    is_system_service = not clean_up and os.geteuid() == 0 and is_daemon_of_machine(path, state_dir)
+    if is_system_service and is_down():
         _exit_because_down(path)
-    environ = dict(os.environ)
     # Whatever is imported before the root helper is forked takes memory in that process, too.
     with _gc_paused():
-        from smeg.config.variables import TOKEN_VARIABLE
-        from smeg.edges.as_root.privilege_separation import NOT_SEPARATED, separate_privileges
+        from smeg.edges.as_root.privilege_separation import separate_privileges
         from smeg.edges.disk.lock import early_lock, refuse_if_locked
         from smeg.edges.disk.volumes import state_folder
         from smeg.edges.system import root_helper
         from smeg.edges.system.config_source import ConfigSource, config_source
-    # The programs that the daemon starts must not inherit the token.
-    os.environ.pop(TOKEN_VARIABLE, None)
-    try:
-        refuse_replaced_files("actors", "smeg")
-        separation = NOT_SEPARATED if check else separate_privileges(ConfigSource(path, state_dir, environ), clean_up)
-        with ExitStack() as loading:
-            if not check:
-                source = config_source(path, state_dir, environ)
-                folder = state_folder(source.parse(source.read()).state_dir)
-                if clean_up:
-                    refuse_if_locked(folder)
-                else:
-                    loading.enter_context(early_lock(folder))
-            loading.enter_context(_gc_paused())
-            from actors.node.config_file import ConfigFile
+    environ = _take_environment()
+    refuse_replaced_files("actors", "smeg")
+    separation = separate_privileges(ConfigSource(path, state_dir, environ), clean_up)
+    source = config_source(path, state_dir, environ)
+    folder = state_folder(source.parse(source.read()).state_dir)
+    if clean_up:
+        refuse_if_locked(folder)
+    with nullcontext() if clean_up else early_lock(folder), _gc_paused():
+        from actors.node.config_file import ConfigFile
 
-            file = ConfigFile(path, state_dir, environ)
-            if check:
-                for note in file.check():
-                    click.echo(f"note: {note}", err=True)
-                click.echo("the configuration is valid")
-                return
-            config = file.read()
-            file.delete_superseded_name()
-            from actors.daemon import run
-    except LocalError as error:
-        _exit_with_error(error.problem)
+        file = ConfigFile(path, state_dir, environ)
+        config = file.read()
+        file.delete_superseded_name()
+        from actors.daemon import run
     sys.setswitchinterval(SWITCH_INTERVAL)
     problem = run(config, file.reload, clean_up, separation)
     if problem is not None and problem.code in (REPLACED_BY_RESTORE.code, DUPLICATE_IDENTITY.code):
@@ -92,6 +95,15 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environ | root_helper.variables_for_exec())
     if problem is not None:
         _exit_with_error(problem)
+
+
+def _take_environment() -> dict[str, str]:
+    """Copy the environment, and remove the invitation token from the original, which child processes inherit."""
+    from smeg.config.variables import TOKEN_VARIABLE
+
+    environ = dict(os.environ)
+    os.environ.pop(TOKEN_VARIABLE, None)
+    return environ
 
 
 @contextmanager
@@ -105,23 +117,21 @@ def _gc_paused() -> Iterator[None]:
         gc.enable()
 
 
-def _restore_kill_switch(path: Path | None, state_dir: Path | None) -> Problem | None:
-    """An unreadable configuration is returned as a problem, but the kill switch is still restored, with defaults."""
+def _restore_kill_switch(path: Path | None, state_dir: Path | None) -> None:
+    """Raises `LocalError`. If the configuration is unreadable, the kill switch is first restored with the defaults."""
     from smeg.edges.disk.volumes import state_folder
     from smeg.edges.host_setup.kill_switch import restore_after_boot
     from smeg.edges.system.config_source import ConfigSource, ConfigText
     from smeg.replacing import replace
 
     source = ConfigSource(path, state_dir, os.environ)
+    defaults = source.parse(ConfigText())
     try:
-        config = source.parse(ConfigText())
-        try:
-            config = source.parse(source.read())
-        finally:
-            restore_after_boot(replace(config, state_dir=state_folder(config.state_dir)))
-    except LocalError as error:
-        return error.problem
-    return None
+        config = source.parse(source.read())
+    except Exception:
+        restore_after_boot(replace(defaults, state_dir=state_folder(defaults.state_dir)))
+        raise
+    restore_after_boot(replace(config, state_dir=state_folder(config.state_dir)))
 
 
 def _exit_because_down(path: Path | None) -> NoReturn:
@@ -132,8 +142,10 @@ def _exit_because_down(path: Path | None) -> NoReturn:
     """
     from smeg.edges.system.sd_notify import READY, notify
 
-    if (problem := _restore_kill_switch(path, None)) is not None:
-        click.echo(f"warning: {problem.message}", err=True)
+    try:
+        _restore_kill_switch(path, state_dir=None)
+    except LocalError as error:
+        click.echo(f"warning: {error.problem.message}", err=True)
     problem = down_error().problem
     click.echo(f"note: {problem.message}\nhint: {problem.hint}", err=True)
     notify(READY)

@@ -6,7 +6,8 @@
   mesh. A failed write is retried. The mesh's manifest, the list by which lost documents are detected, is written after
   them, so that it lists nothing that was never saved.
 
-If a mesh cannot be saved, loaded or deleted, the Node actor gets `DiskFailed`.
+If a mesh cannot be saved, loaded or deleted, the Node actor gets `DiskFailed`. The actor also reports unbacked keys:
+admin keys, and root keys (the trust anchors of meshes), that exist only on this node.
 """
 
 from __future__ import annotations
@@ -54,7 +55,8 @@ class Disk(Protocol):
 
     def take_problems(self) -> tuple[Problem, ...]: ...
 
-    def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None: ...
+    def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None:
+        """Delete a mesh, and save why the membership has `ended`. Returns where its root or admin keys are kept."""
 
     def set_aside(self) -> Path:
         """Move the keys and meshes out of the way, so that the next daemon starts as a new node."""
@@ -63,16 +65,19 @@ class Disk(Protocol):
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None: ...
 
-    def mark_root_exported(self, mesh: str) -> None: ...
+    def mark_root_exported(self, mesh: str) -> None:
+        """Record that the user has a copy of the root key."""
 
     def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None: ...
 
-    def forget_root(self, mesh: str) -> None: ...
+    def forget_root(self, mesh: str) -> None:
+        """Delete the root key. Fails if it exists nowhere else."""
 
     def unbacked_meshes(self) -> frozenset[str]:
         """The meshes whose admin or root keys are in no backup."""
 
-    def unbacked_roots(self) -> frozenset[str]: ...
+    def unbacked_roots(self) -> frozenset[str]:
+        """The meshes whose root key is neither in a backup nor exported."""
 
     def close(self) -> None: ...
 
@@ -107,8 +112,7 @@ class StoreActor(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._disk = self._open_disk()
-        loaded = self._disk.load()
-        return [loaded, *self._keys_without_backup()]
+        return [self._disk.load(), *self._keys_without_backup()]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -234,7 +238,6 @@ class StoreActor(Actor):
         return [m.Reply(request_id, Changed(changed=changed)), *self._keys_without_backup()]
 
     def _keys_without_backup(self) -> Iterable[Message]:
-        """Report the root and admin keys that exist only on this node, in no backup."""
         try:
             return [m.KeysWithoutBackup(self.disk.unbacked_meshes(), self.disk.unbacked_roots())]
         except LocalError:

@@ -1,7 +1,8 @@
 """Owns the WireGuard interface of one mesh, and runs the user's hooks (`preUp` to `postDown`, as in wg-quick).
 
 `InterfaceController` keeps the interface in its desired state. Hooks run in the background, one at a time. The
-interface is removed on `Release`, and survives a restart of the actor.
+interface survives a restart of the actor. `Release` removes it in three steps: `preDown`, the removal, and `postDown`.
+A `Stop` that arrives meanwhile is postponed until the last hook has finished.
 """
 
 from __future__ import annotations
@@ -69,44 +70,42 @@ class WireGuardDeviceActor(Actor):
     ) -> None:
         super().__init__(runtime, mesh)
         config = settings.configured
-        view = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
-        planner = InterfacePlanner(view, underlay, runtime.wall, settings.worked)
+        empty_view = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
+        planner = InterfacePlanner(empty_view, underlay, runtime.wall, settings.worked)
         self._underlay = underlay
         self._interface = Interface(spec, open_backend, settings.ports)
         self._descriptors = Descriptors(self.address.watch)
         self._hooks = InterfaceHooks(config.hooks, spec.name)
         self._monitor = TunnelMonitor(
-            settings.handshake_interval,
-            self._interface,
-            planner,
-            underlay,
-            self._descriptors,
-            runtime.entropy,
-            runtime.wall,
-            runtime.now,
+            interval=settings.handshake_interval,
+            interface=self._interface,
+            planner=planner,
+            underlay=underlay,
+            descriptors=self._descriptors,
+            entropy=runtime.entropy,
+            wall=runtime.wall,
+            clock=runtime.now,
         )
         self._controller = InterfaceController(
-            self._interface,
-            planner,
-            self._monitor,
-            HostForwarding(config),
-            LinkChanges(self._interface, self._descriptors.part()),
-            FormerInterface(mesh, settings.former, spec, open_backend, underlay, runtime.wall),
-            settings.awaits_firewall,
+            interface=self._interface,
+            planner=planner,
+            monitor=self._monitor,
+            host=HostForwarding(config),
+            link_changes=LinkChanges(self._interface, self._descriptors.part()),
+            former=FormerInterface(mesh, settings.former, spec, open_backend, underlay, runtime.wall),
+            awaits_firewall=settings.awaits_firewall,
         )
-        self._released = False
-        """Whether the interface is being removed, or is gone for good."""
-        self._stopping = False
+        self._has_begun_removal = False
+        self._is_stop_postponed = False
 
     def begin(self, now: float) -> Iterable[Message]:
         self._underlay.listen(lambda: self.address.tell(m.HostnameResolved()))
-        if self._registry is not None and not self._registry.slots:
-            # An empty registry means that this actor only has to remove the interface of a failed predecessor.
-            return self._controller.open(now)
-        return self._bring_up(now)
+        # An actor that is told of no other actors only has to remove the interface of a failed predecessor.
+        is_cleanup_only = self._registry is not None and not self._registry.slots
+        return self._controller.open(now) if is_cleanup_only else self._bring_up(now)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        if self._released:
+        if self._has_begun_removal:
             return []
         if isinstance(message, m.InterfaceConfigured):
             self._hooks.configure(message.hooks)
@@ -116,7 +115,7 @@ class WireGuardDeviceActor(Actor):
         now = schedule.now
         finished = self._hooks.poll(schedule)
         out = self._on_hook_finished(finished, now) if finished is not None else []
-        if self._released:
+        if self._has_begun_removal:
             return out
         if self._controller.poll_reopen_due(schedule):
             out += self._bring_up(now)
@@ -135,13 +134,12 @@ class WireGuardDeviceActor(Actor):
         return [] if self._hooks.is_running else self._controller.open(now)
 
     def _on_hook_finished(self, hook: Hook, now: float) -> list[Message]:
-        problem = self._hooks.failures.get(hook)
-        if problem is not None:
+        if (problem := self._hooks.failures.get(hook)) is not None:
             self.runtime.log("warning", "hook failed", mesh=self.mesh, problem=str(problem))
-        if self._released:
+        if self._has_begun_removal:
             if hook is Hook.PRE_DOWN:
                 self._take_down(now)
-            if self._stopping and not self._hooks.is_running:
+            if self._is_stop_postponed and not self._hooks.is_running:
                 self.address.tell(m.Stop())
             return []
         return self._controller.open(now) if hook is Hook.PRE_UP and not self._interface.is_open else []
@@ -150,19 +148,19 @@ class WireGuardDeviceActor(Actor):
         return [*self._controller.problems(), *self._interface.notes, *self._hooks.failures.values()]
 
     def release(self) -> None:
-        if self._released:
+        if self._has_begun_removal:
             return
-        self._released = True
+        self._has_begun_removal = True
         self._descriptors.close()
         now = self.runtime.now()
         if not self._interface.is_open and self._hooks.is_running:
             # `preUp` is still running. Open the interface anyway, to remove one that an earlier daemon has left.
             self._hooks.close()
             self._controller.open(now)
-        awaits_pre_down = self._hooks.try_start(Hook.PRE_DOWN, now) if self._interface.is_open else False
+        awaits_pre_down = self._interface.is_open and self._hooks.try_start(Hook.PRE_DOWN, now)
         if not awaits_pre_down:
             self._take_down(now)
-        # `settle` (the deferred work) has to poll the hooks, even if the next message is `Stop`.
+        # Set the timer, so that `act` polls the hooks even if the next message is `Stop`.
         self._deadline = now
 
     def _take_down(self, now: float) -> None:
@@ -172,9 +170,8 @@ class WireGuardDeviceActor(Actor):
             self._hooks.try_start(Hook.POST_DOWN, now)
 
     def end(self) -> None:
-        """Postpone the exit until the `preDown` and `postDown` hooks have finished."""
-        self._stopping = True
-        if not self._released or not self._hooks.is_running:
+        self._is_stop_postponed = self._has_begun_removal and self._hooks.is_running
+        if not self._is_stop_postponed:
             super().end()
 
     def close(self) -> None:

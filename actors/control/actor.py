@@ -46,7 +46,6 @@ from smeg.local.startup import Keys
 from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 REQUEST_TIMEOUT = 60.0
@@ -69,39 +68,32 @@ class ControlActor(Actor):
         self, runtime: Runtime, keys: Keys, config: Config, privileges: DaemonPrivileges | None = None
     ) -> None:
         super().__init__(runtime)
-        self._path = config.control_socket
-        self._group = config.control_group
+        self._config = config
         node, run_id = node_key(keys.identity), runtime.entropy(8).hex()
         self._cache = StatusCache(
-            node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run_id, config.dns_zone
+            node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run=run_id, zone=config.dns_zone
         )
         self._cache.privileges = privileges
         self._exit_checker = exit_check.ExitChecker(self._cache, config.has_interfaces)
-        self._has_interfaces = config.has_interfaces
         self._watchdog = Watchdog()
         self._stuck_actors = StuckActors()
         self._server: ControlServer | None = None
         # Start at a random id, so that a late reply to an earlier Control actor matches no request of this one.
         self._last_request_id = int.from_bytes(runtime.entropy(4)) << 32
-        self._forwarded: dict[int, _Pending] = {}
-        """The requests that other actors have to answer, by request id."""
-        self._deferred: list[_Pending] = []
-        """The requests that wait for the first states of a starting mesh."""
+        self._forwarded_by_id: dict[int, _Pending] = {}
+        self._awaiting_mesh: list[_Pending] = []
 
     def begin(self, now: float) -> Iterable[Message]:
-        self._server = ControlServer(self._path, self._group)
+        self._server = ControlServer(self._config.control_socket, self._config.control_group)
         self.address.watch((self._server.descriptor,))
         return [m.ControlReady()]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Reply():
-                if pending := self._forwarded.pop(message.request_id, None):
+                if pending := self._forwarded_by_id.pop(message.request_id, None):
                     self._log_change(pending.command, message)
-                    if message.problem is not None:
-                        self._reply(pending.client, self._with_admin_hint(message.problem, pending.command))
-                    else:
-                        self._reply(pending.client, message.result or {})
+                    self._reply(pending.client, self._answer_in(message, pending.command))
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
             case m.Tick():
@@ -119,10 +111,8 @@ class ControlActor(Actor):
         assert self._server is not None, "begin opened it"
         self._check_actors(schedule)
         self._expire_forwarded(schedule)
-        out: list[Message] = []
-        deferred, self._deferred = self._deferred, []
-        for pending in deferred:
-            out += self._handle_request(pending, schedule)
+        deferred, self._awaiting_mesh = self._awaiting_mesh, []
+        out = [message for pending in deferred for message in self._handle_request(pending, schedule)]
         # Receive last: ZeroMQ's descriptor is edge-triggered, and sending a reply can swallow the edge.
         while (received := self._server.receive()) is not None:
             client, command = received
@@ -137,7 +127,7 @@ class ControlActor(Actor):
         self.address.watch(())
         if self._server is not None:
             problem = Problem("daemon-stopping", "smeg-node is stopping", "start it again with `smeg-cli up`")
-            for pending in (*self._forwarded.values(), *self._deferred):
+            for pending in (*self._forwarded_by_id.values(), *self._awaiting_mesh):
                 self._reply(pending.client, problem)
             self._server.close()
 
@@ -164,45 +154,48 @@ class ControlActor(Actor):
         command, now = find(pending.command.name, pending.command.arguments), schedule.now
         arguments = validate_arguments(command, pending.command.arguments)
         query, mesh = Query(self._cache, now, self.runtime.wall()), arguments.get("mesh", "")
-        awaits_states = len(self._deferred) < MAX_WAITING and must_wait_for_snapshots(self._cache, command, mesh)
+        awaits_states = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, command, mesh)
         if awaits_states and not schedule.is_due(pending.since + LOADING_TIMEOUT):
-            self._deferred.append(pending)
-        elif lacks_members(self._cache, command, mesh):
+            self._awaiting_mesh.append(pending)
+            return []
+        if lacks_members(self._cache, command, mesh):
             raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
-        elif command is METRICS:
+        if command is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
-        elif command is WHY and self._has_interfaces:
+        elif command is WHY and self._config.has_interfaces:
             self._reply(pending.client, verify_with_kernel(QUERIES[command](query, arguments)))
         elif command in QUERIES:
             self._reply(pending.client, QUERIES[command](query, arguments))
         else:
             if validate_against_cache := PRECHECKS.get(command):
                 validate_against_cache(query, arguments)
-            schedule.wake_at(now + REQUEST_TIMEOUT)
-            request = self._forward(replace(pending, command=Command(command.name, arguments)), now)
-            if command is not EXIT_CHECK:
-                return [request]
-            self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.request_id, answer)))
+            return self._forward(pending.client, Command(command.name, arguments), schedule)
         return []
 
-    def _forward(self, pending: _Pending, now: float) -> m.Request:
-        """Assign a request id, and remember the client that waits for the reply. Raises `LocalError`."""
-        if len(self._forwarded) >= MAX_WAITING:
+    def _forward(self, client: bytes, command: Command, schedule: Schedule) -> list[Message]:
+        """Hand a command to the exit checker or the Node actor, and await its `Reply`. Raises `LocalError`."""
+        schedule.wake_at(schedule.now + REQUEST_TIMEOUT)
+        if len(self._forwarded_by_id) >= MAX_WAITING:
             raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
-        self._last_request_id += 1
-        self._forwarded[self._last_request_id] = replace(pending, since=now)
-        return m.Request(self._last_request_id, pending.command.name, pending.command.arguments)
+        self._last_request_id = request_id = self._last_request_id + 1
+        self._forwarded_by_id[request_id] = _Pending(client, command, since=schedule.now)
+        if command.name == EXIT_CHECK.name:
+            self._exit_checker.check(self.runtime.wall(), lambda answer: self.address.tell(m.Reply(request_id, answer)))
+            return []
+        return [m.Request(request_id, command.name, command.arguments)]
 
     def _metrics(self, now: float) -> str:
         addresses = self._registry.slots if self._registry is not None else {}
         queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
         return self._cache.metrics(now, queues, own_resource_usage())
 
-    def _with_admin_hint(self, problem: Problem, command: Command) -> Problem:
+    def _answer_in(self, reply: m.Reply, command: Command) -> Mapping[str, object] | Problem:
+        if reply.problem is None:
+            return reply.result or {}
         with suppress(LocalError):
             if mesh := command.arguments.get("mesh"):
-                return self._cache.find(str(mesh)).with_admin_hint(problem)
-        return problem
+                return self._cache.find(str(mesh)).with_admin_hint(reply.problem)
+        return reply.problem
 
     def _reply(self, client: bytes, answer: Mapping[str, object] | Problem) -> None:
         assert self._server is not None, "begin opened it"
@@ -210,9 +203,9 @@ class ControlActor(Actor):
 
     def _expire_forwarded(self, schedule: Schedule) -> None:
         problem = Problem("timeout", "smeg-node did not finish in time", "see `smeg-cli status`")
-        for request_id, pending in list(self._forwarded.items()):
+        for request_id, pending in list(self._forwarded_by_id.items()):
             if schedule.is_due(pending.since + REQUEST_TIMEOUT):
-                del self._forwarded[request_id]
+                del self._forwarded_by_id[request_id]
                 self._reply(pending.client, problem)
 
     def _log_change(self, command: Command, reply: m.Reply) -> None:

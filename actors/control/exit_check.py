@@ -24,6 +24,7 @@ from smeg.rules.parser import INTERNET
 
 MAX_PROBES = 8
 """The limit of concurrent probe threads."""
+_Exits = list[tuple[MeshView, NodeKey]]
 _NO_EXIT = Problem(NO_ANSWER, "no exit node is reachable", "`smeg-cli status` may show why")
 _NOT_TESTED = Problem(
     "exit-ipv6-only",
@@ -40,26 +41,30 @@ class ExitChecker:
 
     def check(self, wall: int, done: Callable[[ExitTest], None]) -> None:
         """Call `done` with the result, at once or from another thread. `wall` is the Unix time."""
-        if not self._has_interfaces:
-            done({"works": None, "problem": None, "notes": []})
-            return
         in_use = [(view, key) for view in self._cache.meshes.values() for key in self._exits_in_use(view)]
-        denials = [self._access_problem(view, wall) for view, _ in in_use]
-        with_ipv4 = [key for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
-        if not in_use:
-            done(_failure(_NO_EXIT))
-        elif all(denials) and denials[0] is not None:
-            # `lasting` tells the client that retrying is useless.
-            done({**_failure(denials[0]), "lasting": True})
-        elif not with_ipv4:
-            done({"works": None, "problem": None, "notes": [problem_row(_NOT_TESTED)]})
-        elif not self._probe_slots.acquire(blocking=False):
-            done(_failure(Problem("busy", "too many tests of the exit node are running", "try again in a moment")))
-        else:
+        # A node that carries IPv4 says so in an annex, a signed document that it publishes beside its member record.
+        ipv4_exits = [node_id(key) for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
+        if (result := self._result_without_probe(in_use, ipv4_exits, wall)) is not None:
+            done(result)
+        elif self._probe_slots.acquire(blocking=False):
             # An IPv6-only exit node answers no DNS queries. If one is in use, an IPv6 probe might go to it.
-            versions = (4, 6) if len(with_ipv4) == len(in_use) else (4,)
-            exits = [node_id(key) for key in with_ipv4]
-            Thread(target=self._probe, args=(versions, exits, done), name="exit probe", daemon=True).start()
+            versions = (4, 6) if len(ipv4_exits) == len(in_use) else (4,)
+            Thread(target=self._probe, args=(versions, ipv4_exits, done), name="exit probe", daemon=True).start()
+        else:
+            done(_failure(Problem("busy", "too many tests of the exit node are running", "try again in a moment")))
+
+    def _result_without_probe(self, in_use: _Exits, ipv4_exits: list[str], wall: int) -> ExitTest | None:
+        if not self._has_interfaces:
+            return {"works": None, "problem": None, "notes": []}
+        if not in_use:
+            return _failure(_NO_EXIT)
+        denials = [problem for view, _ in in_use if (problem := self._access_problem(view, wall)) is not None]
+        if len(denials) == len(in_use):
+            # `lasting` tells the client that retrying is useless.
+            return {**_failure(denials[0]), "lasting": True}
+        if not ipv4_exits:
+            return {"works": None, "problem": None, "notes": [problem_row(_NOT_TESTED)]}
+        return None
 
     def _exits_in_use(self, view: MeshView) -> set[NodeKey]:
         """The next hops of the default routes, without stale ones from before the last `exit use`."""
@@ -72,18 +77,15 @@ class ExitChecker:
         if self._cache.node not in view.table:
             return None
         rules, own = self._cache.rules(view.id, wall), node_id(self._cache.node)
-        name = view.display_name(self._cache.node)
         if not rules.why(own, INTERNET, "")["allowed"]:
-            message, ports = f"the access rules of {view.name} deny this node internet access", ""
+            denied, ports = "internet access", ""
         elif not rules.why(own, INTERNET, "53/udp")["allowed"]:
-            message = (
-                f"the access rules of {view.name} deny this node DNS queries to the internet, so names do not resolve"
-            )
-            ports = ", ports: dns"
+            denied, ports = "DNS queries to the internet, so names do not resolve", ", ports: dns"
         else:
             return None
+        name = view.display_name(self._cache.node)
         hint = f"an admin can add `{{from: {name}, to: internet{ports}}}` with `smeg-cli rules edit`"
-        return Problem("exit-forbidden", message, hint)
+        return Problem("exit-forbidden", f"the access rules of {view.name} deny this node {denied}", hint)
 
     def _probe(self, versions: tuple[int, ...], exits: list[str], done: Callable[[ExitTest], None]) -> None:
         try:

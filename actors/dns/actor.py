@@ -107,12 +107,12 @@ class DnsActor(Actor):
         self._forwarded_count = 0
         manager = ShortNameManager(self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered)
         self._short_names = _ShortNames(manager, self._zone)
-        self._name_check = NameCheck(self, self._is_resolver_ready) if checks_resolver else None
+        self._name_check = NameCheck(self, self._is_resolver_ready)
+        self._checks_resolver = checks_resolver
         self._served_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         self._undecided: frozenset[str] = frozenset()
         """The labels of DNS records whose conflict check as short names is still pending."""
-        self._records_inputs: object = None
-        """The cache key of `_update_served_records`."""
+        self._served_records_cache_key: tuple[object, ...] = ()
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
         self._bind_problems: dict[IPv4Address | IPv6Address, Problem] = {}
         self._bind_retry_at: float | None = None
@@ -140,8 +140,7 @@ class DnsActor(Actor):
                 self._resolved = None
             case m.SleptOrMoved():
                 self._external.reset()
-                if self._name_check is not None:
-                    self._name_check.restart(now)
+                self._name_check.restart(now)
             case m.HostnameResolved():
                 # The host's resolver has answered for a short name.
                 self._short_names.check_soon(now)
@@ -158,12 +157,13 @@ class DnsActor(Actor):
         out: list[Message] = []
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
+            if self._resolved.is_registered:
+                out += self._short_names.act(schedule)
         # `name accept` shows the notes as soon as it sees `DomainsApplied`, so the reports come first.
         out.append(self._take_report(schedule))
         self._update_served_records(schedule.now)
-        if self._name_check is not None:
-            self._name_check.act(schedule)
-        results = None if self._name_check is None else dict(self._name_check.results)
+        self._name_check.act(schedule)
+        results = dict(self._name_check.results) if self._checks_resolver else None
         out.append(m.DnsRecordsApplied(self.kind.value, self._served_records, self._undecided, results))
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.DomainsApplied(self.kind.value, self._zone.external.accepted))
@@ -201,8 +201,7 @@ class DnsActor(Actor):
                 self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
 
     def _answer(self, query: ReceivedQuery, client: ThisHost | OtherMember, now: float) -> None:
-        if self._name_check is not None:
-            self._name_check.note_query(query.raw)
+        self._name_check.note_query(query.raw)
         choice = route_query(query.raw, client)
         if not isinstance(choice, FromZone):
             self._forwarded_count += 1
@@ -228,39 +227,35 @@ class DnsActor(Actor):
                 self._bind_problems[address] = error.problem
         self.address.watch((self._external.forwarder.descriptor, *(each.descriptor for each in self._servers.values())))
 
-    def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> Iterable[Message]:
+    def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> list[Message]:
         """Keep this server registered with systemd-resolved, with a search domain for the short names."""
         if self._registered_zone_version != self._zone.version:
             self._registered_zone_version = self._zone.version
             search_domain = f".{SHORT_LABEL}.{'.'.join(self._zone.apex)}"
             for mesh in self._zone.started.values():
                 external = tuple(self._zone.external.domains(mesh.id))
-                resolved.add(mesh.id, mesh.interface, (*self._zones(mesh.id), search_domain), external)
+                resolved.add(mesh.id, mesh.interface, (*self._zones_of(mesh.id), search_domain), external)
         problem = resolved.register(self._first_server.endpoint, schedule)
         if problem is not None:
             self.runtime.log("warning", "could not register with systemd-resolved", problem=str(problem))
-        if resolved.is_avoided is not None:
-            yield m.ResolvedAvoided(resolved.is_avoided)
-        if resolved.is_registered:
-            yield from self._short_names.act(schedule)
+        return [] if resolved.is_avoided is None else [m.ResolvedAvoided(resolved.is_avoided)]
 
-    def _zones(self, mesh: str) -> tuple[str, ...]:
-        """The zones of a mesh for which resolvers have to ask this server."""
+    def _zones_of(self, mesh: str) -> tuple[str, ...]:
         return (*self._zone.mesh_zones(mesh), *self._zone.reverse_zones(mesh))
 
     def _update_served_records(self, now: float) -> None:
         """Recompute which of the admins' DNS records are served, and which domains `NameCheck` has to probe."""
         is_serving, assignment = bool(self._servers), self._short_names.assignment
         is_registered = self._resolved is not None and self._resolved.is_registered
-        inputs = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
-        if inputs == self._records_inputs:
+        cache_key = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
+        if cache_key == self._served_records_cache_key:
             return
-        self._records_inputs = inputs
+        self._served_records_cache_key = cache_key
         records = self._zone.all_dns_records() if is_serving else ()
         self._served_records = frozenset((mesh.id, record) for mesh, record in records)
         labels = (record.key for _, record in self._served_records if "." not in record.key)
         self._undecided = assignment.undecided(labels if is_registered else ())
-        if self._name_check is not None:
+        if self._checks_resolver:
             self._name_check.set_probes(self._probes() if is_serving and not self._avoids_resolved else {}, now)
 
     def _probes(self) -> dict[str, Probe]:
@@ -283,7 +278,7 @@ class DnsActor(Actor):
     def _take_report(self, schedule: Schedule) -> m.DnsServed:
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
-        zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh) if not self._avoids_resolved)
+        zones = tuple(zone for mesh in self._zone.started for zone in self._zones_of(mesh) if not self._avoids_resolved)
         counts = self._responder.query_count + self._forwarded_count, self._responder.dropped
         if counts != self._reported_counts and schedule.is_due(self._report_at):
             self._reported_counts, self._report_at = counts, schedule.now + REPORT_INTERVAL

@@ -3,7 +3,8 @@
 1. nftables redirects to `DNS_PORT` what containers send to port 53 of the address `CONTAINER_DNS`.
 2. An `ExitDnsListener` is bound to each container bridge, and one to loopback for containers in the host's network.
 3. `route_query` picks who answers: the mesh zone, a split DNS server, or an upstream server.
-4. Upstream queries go to the host's resolvers like any other process's, so the exit node and kill switch apply.
+4. The upstream server is one of the host's resolvers (`ToResolvers`), or of those in the key `dnsUpstream`
+   (`ToUpstream`). It is asked as by any other process, so the exit node and kill switch apply.
 """
 
 from __future__ import annotations
@@ -39,8 +40,7 @@ RATE, BURST = 4000.0, 8000.0
 """The token bucket for all queries together, per second."""
 RATE_PER_CONTAINER, BURST_PER_CONTAINER = 2000.0, 4000.0
 _QUERY_ID_BYTES = 2
-_MAX_CONTAINERS = 4096
-"""Source addresses that have a token bucket."""
+_MAX_BUCKETS = 4096
 
 
 class ContainerDnsActor(Actor):
@@ -54,16 +54,14 @@ class ContainerDnsActor(Actor):
         port: int = DNS_PORT,
         resolvers: Callable[[], Sequence[Server]] = libc_resolvers,
     ) -> None:
-        """`upstream` is the key `dnsUpstream`."""
         super().__init__(runtime)
-        self._upstream: dict[Server, str | None] = dict.fromkeys(upstream)
+        self._upstream = upstream
         self._port = port
         self._zone = ContainerZone(tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._resolvers = resolvers
-        self._forwarder = DnsForwarder(
-            lambda: [(host, port) for host, port in resolvers() if host != str(CONTAINER_DNS)]
-        )
+        own_host = str(CONTAINER_DNS)
+        self._forwarder = DnsForwarder(lambda: [(host, port) for host, port in resolvers() if host != own_host])
         self._upstream_health = UpstreamHealth()
         self._bridges = m.ContainerBridges({})
         self._listeners: dict[int, ExitDnsListener] = {}
@@ -72,7 +70,7 @@ class ContainerDnsActor(Actor):
         """None at first: after a restart, the Host actor reports the bridges only once the meshes are known."""
         self._bind_problem: Problem | None = None
         total = TokenBucket(RATE, BURST)
-        self._rate_limit = TokenBuckets(RATE_PER_CONTAINER, BURST_PER_CONTAINER, total, _MAX_CONTAINERS)
+        self._rate_limit = TokenBuckets(RATE_PER_CONTAINER, BURST_PER_CONTAINER, total, _MAX_BUCKETS)
         self._pending = PendingQueries()
         self._in_flight: dict[tuple[bytes, bool], list[OnAnswer]] = {}
         """The callbacks of each upstream query in flight, by the query without its id, and whether it is TCP."""
@@ -168,6 +166,8 @@ class ContainerDnsActor(Actor):
             return
         self._in_flight[key] = [done]
         if isinstance(to, ToUpstream):
-            self._forwarder.ask_by_links(self._upstream, to.query, raw, tcp, finish, now)
+            # None means that a query is not bound to an interface.
+            interface_by_server: dict[Server, str | None] = dict.fromkeys(self._upstream)
+            self._forwarder.ask_by_links(interface_by_server, to.query, raw, tcp, finish, now)
         else:
             self._forwarder.ask(to.query, raw, tcp, finish, now)

@@ -15,9 +15,7 @@ from contextlib import suppress
 from functools import partial
 from ipaddress import IPv6Address
 
-import dns.flags
 import dns.message
-import dns.rcode
 from msgspec import Struct
 
 from actors.runtimes.address import ActorKind
@@ -35,6 +33,7 @@ from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, Redirec
 from smeg.edges.serving.tcp_server import Address
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
+from smeg.model.devices.details import DeviceDetails
 from smeg.model.host_setup.kernel_routing import Network, Packet
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
@@ -57,8 +56,7 @@ CHECK_INTERVAL = 2.0
 RATE, BURST = 2000.0, 4000.0
 """The token bucket for all queries together, per second."""
 RATE_PER_CLIENT, BURST_PER_CLIENT = 500.0, 1000.0
-_MAX_CLIENTS = 4096
-"""Source addresses that have a token bucket."""
+_MAX_BUCKETS = 4096
 
 
 class _BoundInterface(Struct):
@@ -89,8 +87,7 @@ class ExitDnsActor(Actor):
         """The meshes whose names a client must not resolve, cached by the ids of the meshes that it may see."""
         self._is_exit = is_exit
         self._names = NamesForDevices(self._zone.apex)
-        self._devices: dict[str, dict[Address, bool]] = {}
-        """By mesh and device address: whether the device sends its internet traffic through this node."""
+        self._devices: dict[str, dict[Address, DeviceDetails]] = {}
         self._device_services: dict[str, m.DeviceServices] = {}
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
@@ -102,7 +99,7 @@ class ExitDnsActor(Actor):
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         self._bound: dict[int, _BoundInterface] = {}
         """By interface index, which changes when an interface is recreated."""
-        self._rate_limit = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_CLIENTS)
+        self._rate_limit = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_BUCKETS)
         self._pending = PendingQueries()
         self._check_at = 0.0
 
@@ -123,24 +120,26 @@ class ExitDnsActor(Actor):
                 self._check_at = now
             case m.DevicesServed(mesh, clients):
                 details = (client.details for client in clients if client.details is not None)
-                self._devices[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
+                self._devices[mesh] = {overlay_address(mesh, each.wireguard): each for each in details}
             case m.SleptOrMoved():
                 self._resolvers_health.reset()
                 self._device_server_health.reset()
                 self._forwarder.split_dns_health.reset()
-            case m.FactsChanged(_, facts):
-                without_members = MeshFacts(facts.settings, Members(), {}, facts.wall)
-                self._zone.update(replace(message, facts=without_members))
-                self._hidden.clear()
             case m.DnsDeniedNetworks(networks):
                 self._denied_networks = networks
             case m.DeviceServices(mesh):
                 self._device_services[mesh] = message
-        if isinstance(message, m.MeshStarted | m.MeshStopped | m.DomainsAccepted):
+        self._update_names(message)
+        return []
+
+    def _update_names(self, message: Message) -> None:
+        self._names.update(message)
+        if isinstance(message, m.FactsChanged):
+            without_members = MeshFacts(message.facts.settings, Members(), {}, message.facts.wall)
+            message = replace(message, facts=without_members)
+        if isinstance(message, m.FactsChanged | m.MeshStarted | m.MeshStopped | m.DomainsAccepted):
             self._zone.update(message)
             self._hidden.clear()
-        self._names.update(message)
-        return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
@@ -151,8 +150,7 @@ class ExitDnsActor(Actor):
             self._ask_device_server(query, fresh_query(query), False, lambda answer: None, schedule.now)
         for bound in self._bound.values():
             bound.listener.act(schedule)
-        is_degraded = self._is_exit and self._resolvers_health.is_down
-        reason = "its DNS servers resolve no names" if is_degraded else ""
+        reason = "its DNS servers resolve no names" if self._is_exit and self._resolvers_health.is_down else ""
         out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
@@ -211,27 +209,26 @@ class ExitDnsActor(Actor):
             case FromZone():
                 assert isinstance(client, Device), "only devices are answered from the zone"
                 received.reply(client.names.answer(received.raw, received.tcp, now))
+            case _ if not self._pending.admit(received):
+                received.reply(None)
             case _:
                 self._forward(choice, received, now)
 
     def _admit_client(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
         """Classify the sender, and charge its rate limit. None if the query is dropped."""
-        has_exit = self._devices.get(mesh, {}).get(received.client)
-        may_ask = has_exit is not None or self._is_exit
+        device = self._devices.get(mesh, {}).get(received.client)
+        may_ask = device is not None or self._is_exit
         if not may_ask or not self._rate_limit.take(received.client.packed, now):
             return None
-        if has_exit is None:  # The sender is no device.
+        if device is None:
             return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
         if (names := self._names.refresh_names(mesh)) is None:
             return None
         hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
         host = self._device_services.get(mesh) or m.DeviceServices(mesh)
-        return Device(names, hidden, self._node, host, has_exit, self._device_server is not None)
+        return Device(names, hidden, self._node, host, device.exit, has_device_dns=self._device_server is not None)
 
     def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
-        if not self._pending.admit(received):
-            received.reply(None)
-            return
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
         if isinstance(to, ToSplitDns):
             self._forwarder.ask_split_dns(to, raw, tcp, reply, now)
@@ -274,8 +271,8 @@ class ExitDnsActor(Actor):
             return None
         try:
             server = received.original_server()
-            is_alias = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
-            if is_alias or any(server in network for network in self._denied_networks):
+            may_mean_this_host = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
+            if may_mean_this_host or any(server in network for network in self._denied_networks):
                 return None
             return (str(server), PORT) if look_up(Packet(server, PORT)).kind == "unicast" else None
         except OSError as error:

@@ -13,7 +13,7 @@ from functools import partial
 import dns.message
 import dns.rcode
 
-from smeg.edges.dns.dns_forwarder import DnsForwarder, is_resolved
+from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_resolved
 from smeg.edges.dns.nameservers import Server
 from smeg.edges.dns.upstream import Upstream, UpstreamReader, is_on_this_host, is_upstream_known
 from smeg.edges.serving.dns_server import ReceivedQuery
@@ -36,31 +36,47 @@ CHECK_EVERY = 5.0
 _PREAMBLE = "a query in an accepted domain has failed, because the mesh lacks the name, and"
 
 
+class _FanOut:
+    """Picks the result of parallel queries: the first NOERROR, else the first conclusive answer, else the last one."""
+
+    def __init__(self, count: int, done: OnAnswer) -> None:
+        self._count = count
+        self._done = done
+        self._answers: list[bytes | None] = []
+        self._is_done = False
+
+    def collect(self, answer: bytes | None) -> None:
+        self._answers.append(answer)
+        is_noerror = answer is not None and rcode_of(answer) is dns.rcode.NOERROR
+        if not self._is_done and (is_noerror or len(self._answers) == self._count):
+            self._is_done = True
+            self._done(answer if is_noerror else next(filter(is_resolved, self._answers), answer))
+
+
 class ExternalQueries:
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:
         """`configured` is the key `dnsUpstream`. `own` returns this daemon's DNS addresses, which are never asked."""
-        self.forwarder = DnsForwarder(tuple)
+        self.forwarder = DnsForwarder(resolvers=lambda: ())
         self.lacks_upstream = False
         """Whether the host needs the key `dnsUpstream`, as of the last `check_upstream`."""
         self._configured = configured
         self._upstream = UpstreamReader(configured, own)
         self._check_at = 0.0
         self._pending_count = 0
-        self._repeats: Counter[tuple[str, int]] = Counter()
-        """The upstream queries in flight, by name and record type."""
+        self._pending_by_question: Counter[tuple[str, int]] = Counter()
         self._failure: Problem | None = None
         self._shown_until: float | None = None
 
     def forward(self, to: ToSplitDns | ToUpstream, received: ReceivedQuery, now: float) -> None:
         """Answer a query, now or later."""
-        if self._pending_count >= MAX_PENDING or self._repeats[_question(to.query)] >= MAX_REPEATS:
+        if self._pending_count >= MAX_PENDING or self._pending_by_question[_question(to.query)] >= MAX_REPEATS:
             received.reply(empty_response(to.query, dns.rcode.SERVFAIL).to_wire())
             return
         self._pending_count += 1
         if isinstance(to, ToSplitDns):
             self.forwarder.ask_split_dns(to, received.raw, received.tcp, partial(self._reply, received), now)
         else:
-            self._repeats[_question(to.query)] += 1
+            self._pending_by_question[_question(to.query)] += 1
             self._upstream.when_known(partial(self._ask_upstream, to, received), now)
 
     def act(self, schedule: Schedule) -> None:
@@ -91,33 +107,25 @@ class ExternalQueries:
         self.forwarder.close()
 
     def _ask_upstream(self, to: ToUpstream, received: ReceivedQuery, upstream: Upstream, now: float) -> None:
-        """Ask all scopes of the name in parallel. As in systemd-resolved, the first NOERROR response wins."""
-        question = name, _ = _question(to.query)
+        """Ask all scopes of the name in parallel, as systemd-resolved does."""
+        name, record_type = _question(to.query)
+        # The host name of a member's endpoint has more lenient scopes, because the mesh depends on it.
         scopes = scopes_for(name, upstream.for_endpoints if to.is_endpoint else upstream.scopes)
         asked = [scope for scope in scopes if not scope.demands_tls]
-        answers: list[bytes | None] = []
 
         def finish(answer: bytes | None) -> None:
-            self._repeats -= Counter([question])
+            if not is_resolved(answer):
+                failure = self._no_answer_problem(asked) if asked else _no_server_problem(upstream, scopes)
+                if failure is not None:
+                    self._failure, self._shown_until = failure, now + NOTE_SECONDS
+            self._pending_by_question -= Counter([(name, record_type)])
             self._reply(received, to.rewrite_answer(answer))
 
-        def collect(answer: bytes | None) -> None:
-            if any(map(_is_noerror, answers)):
-                return
-            answers.append(answer)
-            if _is_noerror(answer):
-                finish(answer)
-            elif len(answers) == len(asked):
-                negative = next(filter(is_resolved, answers), None)
-                if negative is None:
-                    self._show_failure(self._no_answer_problem(asked), now)
-                finish(negative or answer)
-
         if not asked:
-            self._show_failure(_no_server_problem(upstream, scopes), now)
             finish(None)
+        fan_out = _FanOut(len(asked), finish)
         for scope in asked:
-            self.forwarder.ask_by_links(scope.servers, to.query, received.raw, received.tcp, collect, now)
+            self.forwarder.ask_by_links(scope.servers, to.query, received.raw, received.tcp, fan_out.collect, now)
 
     def _no_answer_problem(self, asked: list[Scope]) -> Problem | None:
         """None if only the network's own servers were asked, because those fail whenever the host is offline."""
@@ -126,10 +134,6 @@ class ExternalQueries:
             return None
         shown = ", ".join(f"{host} (port {port})" for host, port in servers)
         return UPSTREAM_UNUSABLE.problem(f"{_PREAMBLE} no usable answer came from {shown}", "silent")
-
-    def _show_failure(self, failure: Problem | None, now: float) -> None:
-        if failure is not None:
-            self._failure, self._shown_until = failure, now + NOTE_SECONDS
 
     def _reply(self, received: ReceivedQuery, answer: bytes) -> None:
         self._pending_count -= 1
@@ -148,7 +152,3 @@ def _no_server_problem(upstream: Upstream, scopes: list[Scope]) -> Problem:
 
 def _question(query: dns.message.Message) -> tuple[str, int]:
     return dotted(labels_of(query.question[0].name)), query.question[0].rdtype
-
-
-def _is_noerror(answer: bytes | None) -> bool:
-    return answer is not None and rcode_of(answer) is dns.rcode.NOERROR

@@ -37,7 +37,7 @@ CHECK_INTERVAL = 5.0
 """Seconds between two checks that the file still has the entries, and that no short name has a new conflict."""
 
 
-def _clashing_networks(meshes: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
+def _overlapping_networks(meshes: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
     """The meshes' IPv4 networks that overlap another network of this host. Their addresses are left out."""
     return [mesh for mesh in meshes if isinstance(mesh, IPv4Network) and any(map(mesh.overlaps, routed))]
 
@@ -66,12 +66,11 @@ class HostsActor(Actor):
         self._routed = RoutedIpv4()
         self._has_waited_for_resolver = False
         self._written_version = 0
-        self._written_inputs: object = None
+        self._written_inputs: tuple[object, ...] | None = None
         """The inputs of the last write, if it has succeeded. While they stay the same, nothing is written."""
         self._write_at = runtime.now() + FIRST_WRITE_DELAY
         self._earliest_write = 0.0
-        self._problem: Problem | None = None
-        """The first failure since the last successful write."""
+        self._first_failure: Problem | None = None
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._zone.update(message)
@@ -88,7 +87,7 @@ class HostsActor(Actor):
         return [*out, m.DnsRecordsApplied(self.kind.value, self._written_records, self._undecided, results)]
 
     def problems(self) -> Iterable[Problem]:
-        return [self._problem] if self._problem is not None else []
+        return [self._first_failure] if self._first_failure is not None else []
 
     def release(self) -> None:
         self.emit([m.ShortNamesDecided(self.kind.value, (), None, {})])
@@ -113,62 +112,65 @@ class HostsActor(Actor):
         self._write_at = now + CHECK_INTERVAL
         self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
         try:
-            clashing = _clashing_networks(self._zone.zones_by_network(), self._routed.networks())
-            inputs = (self._zone.revision, decision, clashing, self._file.fingerprint())
-            if inputs == self._written_inputs:
-                return self._report(decision)
-            is_written = self._write_names(decision, clashing, now)
+            is_up_to_date = self._write_if_changed(decision, now)
         except LocalError as error:
             self._written_inputs, self._written_records = None, frozenset()
-            self._problem = self._problem or error.problem
+            self._first_failure = self._first_failure or error.problem
             return []
-        self._problem = None
-        if not is_written:
-            # Another program has the file open.
-            self._written_inputs = None
-            self._write_at = self._earliest_write
+        if not is_up_to_date:
+            self._written_inputs, self._write_at = None, self._earliest_write
             return []
-        self._written_inputs = inputs
-        self._after_write(decision, clashing, now)
         return self._report(decision)
 
-    def _after_write(self, decision: Assignment, clashing: list[Network], now: float) -> None:
-        zone, fqdns = self._zone, {name for name, _ in self._zone.fqdn_entries()}
-        self._written_records = frozenset(
-            (mesh.id, record)
-            for mesh, record in zone.all_dns_records()
-            if usable(mesh.addresses_of(record.target), clashing) and (not record.is_external or record.base in fqdns)
-        )
+    def _write_if_changed(self, decision: Assignment, now: float) -> bool:
+        """Returns False if another program has the file open. Raises `LocalError`."""
+        overlapping = _overlapping_networks(self._zone.zones_by_network(), self._routed.networks())
+        inputs = (self._zone.revision, decision, overlapping, self._file.fingerprint())
+        if inputs == self._written_inputs:
+            return True
+        is_written = self._write_names(decision, overlapping, now)
+        self._first_failure = None
+        if is_written:
+            self._written_inputs = inputs
+            self._after_write(decision, overlapping, now)
+        return is_written
+
+    def _after_write(self, decision: Assignment, overlapping: list[Network], now: float) -> None:
+        fqdns = {name for name, _ in self._zone.fqdn_entries()}
+        records = self._zone.all_dns_records()
+        addressable = [(mesh, each) for mesh, each in records if usable(mesh.addresses_of(each.target), overlapping)]
+        # A record outside the mesh zone is in the file only if it has an FQDN entry.
+        in_file = [(mesh.id, each) for mesh, each in addressable if not each.is_external or each.base in fqdns]
+        self._written_records = frozenset(in_file)
         self._undecided = decision.undecided(record.key for _, record in self._written_records if "." not in record.key)
         if self._name_check is not None:
-            self._name_check.set_probes(self._probes(clashing), now)
+            self._name_check.set_probes(self._probes(overlapping), now)
 
-    def _probes(self, clashing: list[Network]) -> dict[str, Probe]:
+    def _probes(self, overlapping: list[Network]) -> dict[str, Probe]:
         """One test name for each mesh. This node's own name is preferred, because a failed lookup may leak upstream."""
         zone, probes = self._zone, {}
         ids, apex = zone.mesh_ids(), ".".join(zone.apex)
-        for label, mesh_label, addresses in without_addresses_in(clashing, zone.host_entries()):
+        for label, mesh_label, addresses in without_addresses_in(overlapping, zone.host_entries()):
             mesh, domain = zone.started[ids[mesh_label]], f"{mesh_label}.{apex}"
             if domain not in probes or str(addresses[0]) == mesh.own_address:
                 probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
         return probes
 
     def _report(self, decision: Assignment) -> list[Message]:
-        applied = m.DomainsApplied(self.kind.value, self._zone.external.accepted)
-        return [*self._short_names.report(self._clashes(decision)), applied]
+        """Report the conflicts of short names: those with foreign lines of the file, and those in `decision`."""
+        left_out = [name for label, name in decision.assigned.items() if label not in self._file.short_names]
+        found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
+        clashes = [*found.values(), *(clash for clash in decision.clashes if clash.long not in found)]
+        return [*self._short_names.report(clashes), m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
 
-    def _write_names(self, decision: Assignment, clashing: list[Network], now: float) -> bool:
-        """Returns False if another program has the file open. Raises `LocalError`."""
-        meshes, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
-        fqdns = [(name, usable(addresses, clashing)) for name, addresses in self._zone.fqdn_entries()]
-        names = without_addresses_in(clashing, self._zone.host_entries())
+    def _write_names(self, decision: Assignment, overlapping: list[Network], now: float) -> bool:
+        meshes, mesh_ids = self._zone.zones_by_network(), self._zone.mesh_ids()
+        fqdns = [(name, usable(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
+        entries = without_addresses_in(overlapping, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in decision.assigned.values()}
-
-        def owners_first(entry: tuple[str, str, object]) -> int:
-            label, mesh_label, _ = entry
-            return 0 if (label, ids[mesh_label]) in owners else 1
-
-        names.sort(key=owners_first)  # The first entry with a label gets the short name.
+        # The first entry with a label gets the short name, so the owners come first.
+        names = [(label, mesh, ips) for label, mesh, ips in entries if (label, mesh_ids[mesh]) in owners]
+        names += [(label, mesh, ips) for label, mesh, ips in entries if (label, mesh_ids[mesh]) not in owners]
         without_short_name = {label for label, _, _ in names} - decision.assigned.keys()
         try:
             return self._file.write(names, meshes, without_short_name, now, long_names=fqdns)
@@ -177,9 +179,3 @@ class HostsActor(Actor):
                 # The privileged helper may have refused a name outside the mesh zone. Write the members' names anyway.
                 self._file.write(names, meshes, without_short_name, now)
             raise
-
-    def _clashes(self, decision: Assignment) -> list[m.ShortNameClash]:
-        """The conflicts of short names: those in `decision`, and those with foreign lines of the file."""
-        left_out = [name for label, name in decision.assigned.items() if label not in self._file.short_names]
-        found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
-        return [*found.values(), *(clash for clash in decision.clashes if clash.long not in found)]

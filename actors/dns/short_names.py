@@ -43,23 +43,25 @@ class ShortNameManager:
             actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
         self._owners = ShortNameOwners(self._saved, overrules_resolver)
         self._save_problem: Problem | None = None
-        self._cached: tuple[tuple[int, int], Assignment] | None = None
-        """The zone revision of the last decision, and that decision."""
+        self._decision = Assignment({}, ())
+        self._decided_revision: tuple[int, int] | None = None
         self.awaits_resolver = False
         """Whether the last decision left out a new name because its lookup is still running."""
 
     def decide(self, now: float) -> Assignment:
         """The decision for the zone's current members. It is cached, and saved when it changes."""
         is_current_decision = self._owners.is_settled and self._save_problem is None and self._resolver.is_current(now)
-        if self._cached is None or self._cached[0] != self._zone.revision or not is_current_decision:
-            self._cached = self._zone.revision, self._recompute(now)
-        return self._cached[1]
+        if self._decided_revision != self._zone.revision or not is_current_decision:
+            self._decision = self._recompute(now)
+            self._decided_revision = self._zone.revision
+        return self._decision
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
         """The message for `status` and for the containers' DNS. Call this once the names resolve."""
-        clashes, assigned = tuple(clashes), self._cached[1].assigned if self._cached is not None else {}
+        clashes = tuple(clashes)
+        # If the owner is `MEMBER`, the member has kept its short name, although the resolver knows that name too.
         lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
-        in_force = {label: name.mesh for label, name in assigned.items() if name.long not in lost}
+        in_force = {label: name.mesh for label, name in self._decision.assigned.items() if name.long not in lost}
         # A clash of this node's own name is harmless. Only the zone can tell which name that is just after a rename.
         meshes = self._zone.started.values()
         of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))
@@ -71,14 +73,15 @@ class ShortNameManager:
     def _recompute(self, now: float) -> Assignment:
         zone = self._zone
         apex, ids = ".".join(zone.apex), zone.mesh_ids()
-        entries, meshes = list(zone.host_entries()), zone.zones_by_network()
+        entries, mesh_networks = list(zone.host_entries()), zone.zones_by_network()
         names = [MemberName(label, ids[mesh], f"{label}.{mesh}.{apex}") for label, mesh, _ in entries]
         labels = {name.label for name in names}
         # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.
         host_addresses = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
-        lookups = self._resolver.refresh(labels, [*meshes, *host_addresses], now)
-        has_new = bool(labels - self._owners.remembered.keys())
-        decision = self._owners.decide(names, lookups, now, has_new and self._serves_dns())
+        lookups = self._resolver.refresh(labels, [*mesh_networks, *host_addresses], now)
+        new_labels = labels - self._owners.remembered.keys()
+        # Whether this host serves DNS matters only for new labels, so it is not checked otherwise.
+        decision = self._owners.decide(names, lookups, now, serves_dns=bool(new_labels) and self._serves_dns())
         self.awaits_resolver = bool(labels - lookups.keys() - self._owners.remembered.keys())
         self._save()
         return decision

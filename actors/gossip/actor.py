@@ -3,6 +3,9 @@
 One CurveZMQ connection to a node, identified by its public key (`curve`), serves all meshes. It is dialled on demand
 and closed when idle. Outgoing messages wait in a queue. When the inbox is empty, the actor sends and reads alternately
 in batches, so that neither direction starves the other. The connections also carry WireGuard over TCP (`_tunnels`).
+
+The actor also tests whether a member can be dialled (`DialBack`), sends to every daemon that has a given key
+(`SendToKeyHolders`), and answers flush barriers (`CatchUp`) once it has worked off its backlog.
 """
 
 from __future__ import annotations
@@ -23,19 +26,9 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
+from smeg.edges.gossip import events
 from smeg.edges.gossip.connections import TIMER_SLACK
 from smeg.edges.gossip.dial_back import DialBacks
-from smeg.edges.gossip.events import (
-    AddressReported,
-    ClosedIdle,
-    Connected,
-    ConnectFailed,
-    Disconnected,
-    Event,
-    InboundClosed,
-    InboundOpened,
-    TcpConnected,
-)
 from smeg.edges.gossip.key_queries import KeyQueries
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
@@ -49,7 +42,7 @@ from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-COUNT_EVERY = 2.0
+COUNT_SECONDS = 2.0
 QUIET_COUNT_SECONDS = 10.0
 """Seconds between two reports of the counters: in general, and while only UDP heartbeats arrive."""
 LIMITS = Limits()
@@ -87,8 +80,8 @@ class GossipActor(Actor):
         self._queue = SendQueue(self._address_book.is_peer)
         self._barriers = FlushBarriers(self._queue)
         self._heartbeats = UdpHeartbeats(self._address_book)
-        self._only_udp_heartbeats = False
-        """Whether only UDP heartbeats were sent or received since the last `act`. Then `settle` can skip `act`."""
+        self._needs_act = True
+        """Set by anything other than a UDP heartbeat. Only `settle` clears it, and skips `act` while it is clear."""
 
     @property
     def outbox(self) -> Outbox:
@@ -106,7 +99,7 @@ class GossipActor(Actor):
         self._outbox = Outbox(transport, self._address_book, self._resolver, self._heartbeats)
         self._resolver.listen(lambda: self.address.tell(m.HostnameResolved()))
         self._poll_descriptors()
-        self._next_report_at = now + COUNT_EVERY
+        self._next_report_at = now + COUNT_SECONDS
         return [m.GossipReady(transport.port, self._addresses.local)]
 
     def _poll_descriptors(self) -> None:
@@ -120,18 +113,18 @@ class GossipActor(Actor):
             case m.Readable(descriptors) if descriptors == {self._heartbeats.descriptor}:
                 out += self._heartbeats.read(self.transport, now)
                 if self._heartbeats.paused_until is not None:
-                    self._only_udp_heartbeats = False
+                    self._needs_act = True
             case m.Spread() | m.SendMember() | m.SendNonMember():
                 self._queue.put(message)
             case _:
-                self._only_udp_heartbeats = False
-                out += self._handle(message, now)
+                self._needs_act = True
+                out += self._handle_slow_path(message, now)
         return out
 
-    def _handle(self, message: Message, now: float) -> Iterable[Message]:
+    def _handle_slow_path(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Readable():
-                self._next_report_at = min(self._next_report_at, self._last_report_at + COUNT_EVERY)
+                self._next_report_at = min(self._next_report_at, self._last_report_at + COUNT_SECONDS)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
             case m.SendToKeyHolders():
@@ -149,6 +142,7 @@ class GossipActor(Actor):
                 self._adapt_to_role(now)
                 return self._addresses.take_changes()
             case m.MembersFoundAt():
+                # These endpoints have answered when this node redeemed a short invitation code.
                 self._address_book.set_code_endpoints(message)
             case m.DialBack():
                 self._dial_backs.begin(message, self._resolver.endpoints, now)
@@ -176,11 +170,11 @@ class GossipActor(Actor):
     def settle(self, now: float) -> Iterable[Message]:
         self._send_batch(now)
         is_deadline_far = now + TIMER_SLACK < (self.next_deadline() or now)
-        if self._only_udp_heartbeats and is_deadline_far and not self._has_backlog():
+        if not self._needs_act and is_deadline_far and not self._has_backlog():
             return self._heartbeats.read(self.transport, now) if self._heartbeats.is_polled else []
         # Read before `act`, so that an attempt whose answer has arrived does not time out.
         out = self._read_and_send(now)
-        self._only_udp_heartbeats = True
+        self._needs_act = False
         return [*out, *super().settle(now)]
 
     def end(self) -> None:
@@ -213,7 +207,7 @@ class GossipActor(Actor):
         before = {curve: self._address_book.endpoints_of(curve) for curve in self.transport.dialled()}
         self._address_book.members_changed(message)
         self._links.rtts.members_changed()
-        self._barriers.members_changed(message.mesh, message.with_hidden)
+        self._barriers.members_changed(message.mesh, members=message.with_hidden)
         self.transport.admit(self._address_book.curves)
         for curve, former in before.items():
             current = self._address_book.endpoints_of(curve)
@@ -251,13 +245,13 @@ class GossipActor(Actor):
         if gone := self._addresses.refresh(now):
             self.transport.addresses_lost(gone, now)
         changes = self._addresses.take_changes()
-        self._addresses.dial_tie_breaker(self.outbox, now)
+        self._addresses.confirm_public_address(self.outbox, now)
         return [*self._on_sleep_or_move(self._interruptions.addresses_read(self._addresses.local), now), *changes]
 
     def _on_sleep_or_move(self, message: m.SleptOrMoved | None, now: float) -> list[Message]:
         if message is None:
             return []
-        self._only_udp_heartbeats = False
+        self._needs_act = True
         if message.has_moved:
             self._links.monitored.host_moved()
         self._resolver.network_changed()
@@ -272,9 +266,10 @@ class GossipActor(Actor):
     def _send_batch(self, now: float) -> None:
         for message in self._queue.take(self._limits.batch) if self._queue else ():
             if isinstance(message, m.Spread):
-                self._only_udp_heartbeats &= self.outbox.spread(message, now)
+                all_sent_by_udp = self.outbox.spread(message, now)
+                self._needs_act |= not all_sent_by_udp
             else:
-                self._only_udp_heartbeats = False
+                self._needs_act = True
                 self.outbox.send(message, now)
 
     def _send_all(self, now: float) -> None:
@@ -348,40 +343,40 @@ class GossipActor(Actor):
         counts["dropped-tunnel"] = self._tunnels.dropped
         return m.GossipCounted(dict(counts))
 
-    def _handle_events(self, events: tuple[Event, ...], now: float) -> Iterable[Message]:
+    def _handle_events(self, connection_events: tuple[events.Event, ...], now: float) -> Iterable[Message]:
         out: list[Message] = []
-        for event in events:
+        for event in connection_events:
             match event:
-                case AddressReported(self._own_curve) | ConnectFailed(self._own_curve):
+                case events.AddressReported(self._own_curve) | events.ConnectFailed(self._own_curve):
                     # This node dials its own key only to look for a duplicate identity, and usually there is none.
                     pass
-                case AddressReported(curve, address):
+                case events.AddressReported(curve, address):
                     if curve in self._address_book.curves:
                         out += self._on_sleep_or_move(self._interruptions.address_reported(curve, address, now), now)
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.take_changes()
-                    self._addresses.dial_tie_breaker(self.outbox, now)
-                case InboundOpened(curve, rtt):
+                    self._addresses.confirm_public_address(self.outbox, now)
+                case events.InboundOpened(curve, rtt):
                     self._links.rtts.record(curve, rtt)
-                case TcpConnected(curve, rtt):
+                case events.TcpConnected(curve, rtt):
                     self._links.rtts.record(curve, rtt)
                     self.outbox.hold_until(curve, now + self._limits.handshake_timeout(rtt, handshake_done=True))
-                    members = {mesh for mesh, _ in self._address_book.members_with(curve)}
-                    joining = (mesh for mesh in self._address_book.meshes_of(curve) if mesh not in members)
+                    joined = {mesh for mesh, _ in self._address_book.members_with(curve)}
+                    joining = (mesh for mesh in self._address_book.meshes_of(curve) if mesh not in joined)
                     out += [m.LinkAccepted(mesh, curve, rtt) for mesh in joining]
-                case ClosedIdle(curve):
+                case events.ClosedIdle(curve):
                     self._addresses.discovery.forget(curve)
-                case Connected(curve, endpoint):
+                case events.Connected(curve, endpoint):
                     out += self._links.connected(curve, endpoint)
                     self.outbox.flush(curve)
-                case Disconnected(curve) | InboundClosed(curve):
+                case events.Disconnected(curve) | events.InboundClosed(curve):
                     self._heartbeats.disconnected(curve)
-                    if isinstance(event, Disconnected):
+                    if isinstance(event, events.Disconnected):
                         self._addresses.discovery.forget(curve)
                     if not self.transport.reaches(curve):
                         self._links.monitored.disconnected(curve, now)
-                case ConnectFailed():
-                    self._resolver.resolve_again(self._address_book.endpoints_of(event.curve), now)
+                case events.ConnectFailed(curve):
+                    self._resolver.resolve_again(self._address_book.endpoints_of(curve), now)
                     self._search.connect_failed(event, self.transport)
                     out += self._links.connect_failed(event, self.transport, now)
         return out

@@ -63,6 +63,7 @@ class UdpHeartbeats:
         """Like `read`, but also during a pause."""
         datagrams = self._datagrams.receive()
         meshes = {mesh_hash(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
+        # Equal heartbeats become one message: the senders are grouped by mesh, payload and arrival time.
         senders: dict[tuple[str, bytes, float | None], list[NodeKey]] = {}
         for each in datagrams:
             transport.mark_used(each.curve, now)
@@ -76,6 +77,7 @@ class UdpHeartbeats:
             if each.ack is not None and shared_mesh is not None:
                 transport.send(each.curve, shared_mesh, HEARTBEAT.value, each.ack)
         self._read_at = now
+        # Once the rate limit is reached, every read is followed by a pause, until one finds no heartbeat.
         was_paused = self.paused_until is not None
         should_pause = bool(senders) and (was_paused or not self._read_limit.take(now))
         self.paused_until = now + PAUSE_SECONDS if should_pause else None
@@ -96,7 +98,7 @@ class UdpHeartbeats:
         return True
 
     def _destinations(self, target: ConnectionTarget, resolve: Resolve, now: float) -> list[Destination]:
-        """Only a client is sent to at its source address. Between two peers, that NAT mapping may idle and expire."""
+        """The target's endpoints, and a client's source address. A peer's is not used: its NAT mapping may expire."""
         is_client = not self._address_book.endpoints_of(target.curve)
         return [*(self._datagrams.return_paths(target.curve) if is_client else ()), *resolve(target.endpoints, now)]
 

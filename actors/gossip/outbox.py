@@ -64,10 +64,10 @@ class Outbox:
         except RemoteError:
             self.unknown_receivers += 1
             return
-        if self._flush_if_ready(target):
-            self._transmit(target.curve, message)
-        else:
+        if self._flush_or_wait(target):
             self._hold(target, message, now)
+        else:
+            self._transmit(target.curve, message)
 
     def spread(self, message: m.Spread, now: float) -> bool:
         """Send to several members. Returns whether all of them got the message by UDP."""
@@ -79,7 +79,7 @@ class Outbox:
             except RemoteError:
                 self.unknown_receivers += 1
                 continue
-            if not self._flush_if_ready(target):
+            if self._flush_or_wait(target):
                 self._hold(target, m.SendMember(message.mesh, message.channel, key, message.payload), now)
             elif self._heartbeats.send(target, message, self.transport, self.resolve, now):
                 datagrams += 1
@@ -90,12 +90,14 @@ class Outbox:
         return datagrams == len(message.to)
 
     def send_on_all_connections(self, message: m.SendToKeyHolders, now: float) -> None:
+        """Send a challenge that detects clones of this node (`Channel.TWINS`), dialling if there is no connection. The
+        receiver reflects it to the clones, and is recorded so that its responses are accepted."""
         self._address_book.add_reflector(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
-        if self._flush_if_ready(target):
-            self.transport.send_on_all_connections(target.curve, message.mesh, channel.value, message.payload)
-        else:
+        if self._flush_or_wait(target):
             self._hold(target, m.SendNonMember(message.mesh, channel, target.curve, message.payload), now)
+        else:
+            self.transport.send_on_all_connections(target.curve, message.mesh, channel.value, message.payload)
 
     def send_packets(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> bool:
         """Send WireGuard packets over TCP, without buffering. Returns whether they were sent."""
@@ -103,10 +105,10 @@ class Outbox:
             target = self._address_book.member(mesh, key)
         except RemoteError:
             return False
-        if self._flush_if_ready(target):
-            return self.transport.send(target.curve, mesh, m.Channel.TUNNEL.value, payload)
-        self.dial(target.curve, target.endpoints, now)
-        return False
+        if self._flush_or_wait(target):
+            self.dial(target.curve, target.endpoints, now)
+            return False
+        return self.transport.send(target.curve, mesh, m.Channel.TUNNEL.value, payload)
 
     def flush(self, curve: bytes) -> None:
         if held := self._held.pop(curve, None):
@@ -127,12 +129,13 @@ class Outbox:
         for curve in [curve for curve, held in self._held.items() if schedule.is_due(held.until)]:
             self.unanswered += len(self._held.pop(curve).messages)
 
-    def _flush_if_ready(self, target: ConnectionTarget) -> bool:
-        """Flush the buffer if connected. Returns False if a new message has to wait for a dial to its endpoints."""
+    def _flush_or_wait(self, target: ConnectionTarget) -> bool:
+        """Whether a new message must wait for a dial. If connected, older messages are flushed, to keep the order.
+        Without an endpoint to dial, waiting is useless: the transport drops the message, and counts that."""
         if not self.transport.reaches(target.curve):
-            return not target.endpoints
+            return bool(target.endpoints)
         self.flush(target.curve)
-        return True
+        return False
 
     def _hold(self, target: ConnectionTarget, message: Outgoing, now: float) -> None:
         self.dial(target.curve, target.endpoints, now)

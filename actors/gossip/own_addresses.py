@@ -31,7 +31,7 @@ class OwnAddresses:
         self.discovery = AddressDiscovery()
         self.local = local_addresses()
         self.refresh_at = now + REFRESH_EVERY
-        self._reported: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
+        self._reported = m.AddressesFound(self.local, seen=())
         self._networks = read_local_networks()
 
     def is_on_link(self, host: str) -> bool:
@@ -43,7 +43,7 @@ class OwnAddresses:
             self.refresh_at = min(self.refresh_at, now + DEBOUNCE_SECONDS)
 
     def refresh(self, now: float) -> set[str]:
-        """Read this host's own addresses again. Returns those that are gone."""
+        """Returns the local addresses that are gone."""
         self.refresh_at = now + REFRESH_EVERY
         before, found = self.local, local_addresses()
         self._networks = read_local_networks()
@@ -53,16 +53,18 @@ class OwnAddresses:
 
     def take_changes(self) -> Iterable[Message]:
         """The addresses at which this host seems reachable, if they have changed since the last call."""
-        found = self.local, self.discovery.adopt_majority(self._address_book.curves, self.local)
+        member_keys = self._address_book.curves
+        found = m.AddressesFound(self.local, seen=self.discovery.adopt_majority(member_keys, self.local))
         if found == self._reported:
             return []
         self._reported = found
-        return [m.AddressesFound(*found)]
+        return [found]
 
-    def dial_tie_breaker(self, outbox: Outbox, now: float) -> None:
+    def confirm_public_address(self, outbox: Outbox, now: float) -> None:
         """On a peer: dial one more peer if the connected ones disagree about this host's public address."""
-        book = self._address_book
-        if book.is_client(self._own) is not False or not self.discovery.try_extra_dial(book.curves, self.local):
+        book, member_keys = self._address_book, self._address_book.curves
+        is_peer = book.is_client(self._own) is False
+        if not is_peer or not self.discovery.try_extra_dial(member_keys, self.local):
             return
         if others := set(book.peers(but=self._own)).difference(outbox.transport.dialled()):
             public_key = self._random.choice(sorted(others))

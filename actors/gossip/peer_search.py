@@ -44,15 +44,15 @@ class _Peer(Struct):
     results: dict[Endpoint, DialResult] = field(default_factory=dict)
     previous: tuple[m.DialledEndpoint, ...] = ()
     """The results of the last round. They are reported until a host name's new address has a result."""
-    was_connected: bool = False
-    """Whether there was a connection in the last round, and no attempt has failed since."""
-    is_silent: bool = False
-    """Whether that connection has lasted for a whole round, although nothing has arrived."""
+    connected_rounds: int = 0
+    """The consecutive rounds that began with a connection. A failed attempt resets it."""
 
     def report(self) -> Iterator[m.DialledEndpoint]:
+        # This node is isolated, so a connection that has lasted for a whole round has delivered nothing.
+        results = dict.fromkeys(self.published, DialResult.SILENT) if self.connected_rounds > 1 else self.results
         without_result = set(self.published.values())
         for endpoint, published in self.published.items():
-            if result := DialResult.SILENT if self.is_silent else self.results.get(endpoint):
+            if result := results.get(endpoint):
                 address = endpoint.host if endpoint != published else ""
                 without_result.discard(published)
                 yield m.DialledEndpoint(self.key, published, result, address)
@@ -61,8 +61,7 @@ class _Peer(Struct):
 
 class _Search(Struct):
     round_at: float
-    peers: dict[bytes, _Peer] = field(default_factory=dict)
-    """By CURVE key."""
+    peer_by_curve: dict[bytes, _Peer] = field(default_factory=dict)
 
 
 class PeerSearch:
@@ -70,26 +69,25 @@ class PeerSearch:
         self._own = own
         self._address_book = address_book
         self._resolver = resolver
-        self._searches: dict[str, _Search] = {}
-        """By mesh."""
+        self._search_by_mesh: dict[str, _Search] = {}
 
     def isolation_changed(self, message: m.IsolationChanged, now: float) -> list[m.PeersDialled]:
         if message.is_isolated:
-            self._searches.setdefault(message.mesh, _Search(now))
+            self._search_by_mesh.setdefault(message.mesh, _Search(now))
             return []
-        return [m.PeersDialled(message.mesh, ())] if self._searches.pop(message.mesh, None) else []
+        return [m.PeersDialled(message.mesh, ())] if self._search_by_mesh.pop(message.mesh, None) else []
 
     def mesh_stopped(self, mesh: str) -> None:
-        self._searches.pop(mesh, None)
+        self._search_by_mesh.pop(mesh, None)
 
     def restart(self, now: float) -> None:
-        self._searches = {mesh: _Search(now) for mesh in self._searches}
+        self._search_by_mesh = {mesh: _Search(now) for mesh in self._search_by_mesh}
 
     def connect_failed(self, event: ConnectFailed, transport: Transport) -> None:
-        for search in self._searches.values():
-            peer = search.peers.get(event.curve)
+        for search in self._search_by_mesh.values():
+            peer = search.peer_by_curve.get(event.curve)
             if peer is not None and event.endpoint in peer.published and (result := self._classify(event, transport)):
-                peer.was_connected = peer.is_silent = False
+                peer.connected_rounds = 0
                 peer.results[event.endpoint] = result
 
     def _classify(self, event: ConnectFailed, transport: Transport) -> DialResult | None:
@@ -104,31 +102,36 @@ class PeerSearch:
         return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_on_link(host) else result
 
     def act(self, outbox: Outbox, schedule: Schedule) -> Iterator[m.PeersDialled]:
-        for mesh, search in self._searches.items():
+        for mesh, search in self._search_by_mesh.items():
             if schedule.is_due(search.round_at):
                 search.round_at = schedule.now + DIAL_EVERY
-                search.peers = {
+                search.peer_by_curve = {
                     member.certified.curve: self._dial(mesh, member, search, outbox, schedule.now)
                     for member in self._address_book.best_peers(mesh, self._own, MAX_PEERS)
                 }
-            yield m.PeersDialled(mesh, tuple(each for peer in search.peers.values() for each in peer.report()))
+            yield m.PeersDialled(mesh, tuple(each for peer in search.peer_by_curve.values() for each in peer.report()))
 
     def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
         """Redial one peer. Returns its new state, with the earlier results for the endpoints that it still has."""
         target, transport = self._address_book.member(mesh, member.key), outbox.transport
-        before, peer = search.peers.get(target.curve) or _Peer(member.key), _Peer(member.key)
-        for published in target.endpoints:
-            addresses = filter(None, map(canonical_endpoint, outbox.resolve((published,), now)))
-            peer.published |= dict.fromkeys(addresses, published) or {published: published}
-        peer.results = {each: result for each, result in before.results.items() if each in peer.published}
-        peer.results |= dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)
+        before = search.peer_by_curve.get(target.curve) or _Peer(member.key)
+        peer = _Peer(member.key, published=_published_by_resolved(target.endpoints, outbox, now))
+        unresolved = dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)
         self._resolver.resolve_again(target.endpoints, now)
         transport.close_stalled((target.curve,), now)
-        peer.was_connected = transport.reaches(target.curve)
-        peer.is_silent = peer.was_connected and before.was_connected
-        if peer.was_connected:
-            peer.results.clear()
-        else:
-            peer.previous = tuple(each for each in before.report() if each.result is not DialResult.SILENT)
-            transport.redial(target.curve, outbox.resolve(target.endpoints, now), None, now)
+        if transport.reaches(target.curve):
+            peer.connected_rounds = before.connected_rounds + 1
+            return peer
+        peer.results = {each: result for each, result in before.results.items() if each in peer.published} | unresolved
+        peer.previous = tuple(each for each in before.report() if each.result is not DialResult.SILENT)
+        transport.redial(target.curve, outbox.resolve(target.endpoints, now), None, now)
         return peer
+
+
+def _published_by_resolved(endpoints: tuple[Endpoint, ...], outbox: Outbox, now: float) -> dict[Endpoint, Endpoint]:
+    """An endpoint that does not resolve maps to itself."""
+    found: dict[Endpoint, Endpoint] = {}
+    for published in endpoints:
+        resolved = list(filter(None, map(canonical_endpoint, outbox.resolve((published,), now))))
+        found |= dict.fromkeys(resolved or [published], published)
+    return found

@@ -6,7 +6,8 @@ actors have bound their sockets, the meshes start. If an actor fails before that
 **Failure.** A daemon-wide actor is restarted alone, with exponential backoff. The actors of a mesh are restarted
 together (`meshes.py`). A command that the failed actor has not answered gets an error.
 
-**Commands** that change something arrive from the Control actor. `commands.py` executes or forwards them.
+**Commands** that change something arrive from the Control actor. `commands.py` executes or forwards them. Some override
+the configuration at runtime. With a token in its configuration, the node joins without a command (`ConfiguredJoin`).
 
 **Shutdown.** `stop_order.py` stops the actors in stages. Without a successor, an ephemeral member leaves first.
 
@@ -24,7 +25,7 @@ from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.environment import ActorEnvironment, ResolvedFallbackActor
-from actors.node.exit_overrides import overridden_keys
+from actors.node.exit_overrides import exit_off_notes
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshPhase, MeshProgress
 from actors.node.meshes import Meshes
@@ -102,7 +103,8 @@ class Node(Actor):
                 self._leave_deadline = None
                 self._shut_down(problem=None)
         if self._shutdown is None:
-            self._start_meshes()
+            if self._has_bound_sockets() and not self._has_started_meshes:
+                self._start_saved_meshes()
             out += self._duplicates.act(schedule) if self._duplicates is not None else []
         # A request may change the configuration, so this comes before the steps that follow from such a change.
         deferred, self._deferred = self._deferred, []
@@ -115,10 +117,8 @@ class Node(Actor):
                 out += self._reloading.end_exit_pause(schedule)
                 self._reloading.expire_exit_off()
                 self._configured_join.act(schedule)
-        else:
-            have_all_stopped = self._shutdown.advance(now)
-            if have_all_stopped:
-                self.address.tell(m.Stop())
+        elif self._shutdown.advance(now):  # All other actors have stopped.
+            self.address.tell(m.Stop())
         out += self._supervisor.act(schedule)
         self._problems.act(schedule)
         return [*self._publish_state(now), *out]
@@ -126,7 +126,7 @@ class Node(Actor):
     def problems(self) -> Iterable[Problem]:
         found = [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
         found += self._duplicates.problems() if self._duplicates is not None else []
-        return found + self._devices.problems() + overridden_keys(self._factory.config)
+        return found + self._devices.problems() + exit_off_notes(self._factory.config)
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -152,9 +152,12 @@ class Node(Actor):
                 self._meshes.stop(mesh, problem, now)
             case m.MeshForgotten(mesh, keys_folder):
                 return self._mesh_deleted(mesh, keys_folder)
-            case _ if self._shutdown is not None:
-                # The messages below would start or configure something.
-                pass
+            case _ if self._shutdown is None:
+                return self._handle_before_shutdown(message, now)
+        return []
+
+    def _handle_before_shutdown(self, message: Message, now: float) -> list[Message]:
+        match message:
             case m.Loaded():
                 return self._on_loaded(message, now)
             case m.ControlReady():
@@ -163,7 +166,7 @@ class Node(Actor):
                 self._avoids_resolved = is_avoided
             case m.GossipReady():
                 self._factory.gossip = message
-                return self._configure_records()
+                return self._own_record_updates()
             case m.AddressesFound():
                 return self._addresses_found(message)
             case m.MeshRekeyed(mesh):
@@ -194,8 +197,6 @@ class Node(Actor):
             for address in running.values():
                 address.tell(registry)
         return [m.SupervisorReport(self._supervisor.states()), *self._reloading.domain_state()]
-
-    # Starting.
 
     def _start_daemon_actors(self, schedule: Schedule) -> None:
         """Reconcile the running daemon-wide actors with the wanted ones. Failed actors wait for their backoff."""
@@ -241,6 +242,7 @@ class Node(Actor):
         for problem in loaded.problems:
             # `documents-lost` lasts while documents are missing, so the damage itself is shown only for a day.
             self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)
+        # The markers name the meshes that this node has left, and must not rejoin by itself.
         self._configured_join.load_markers()
         for ended in loaded.ended:
             self._configured_join.on_mesh_ended(ended.mesh, ended.problem)
@@ -257,10 +259,10 @@ class Node(Actor):
             address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
             address.tell(m.StaleInterfacesFound(frozenset(names)))
 
-    def _start_meshes(self) -> None:
-        """Start the meshes that were on disk, as soon as Gossip and Control have their sockets."""
-        if self._has_started_meshes or self._factory.gossip is None or not self._has_control_socket:
-            return
+    def _has_bound_sockets(self) -> bool:
+        return self._factory.gossip is not None and self._has_control_socket
+
+    def _start_saved_meshes(self) -> None:
         self._has_started_meshes = True
         self._reloading.warn_of_unknown_meshes()
         for entry in self._meshes.values():
@@ -268,25 +270,21 @@ class Node(Actor):
         self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
 
     def _addresses_found(self, found: m.AddressesFound) -> list[Message]:
-        factory = self._factory
-        if factory.gossip is None:
+        if self._factory.gossip is None:
             return []
-        factory.gossip = replace(factory.gossip, addresses=found.local)
-        factory.observed_addresses = found.seen
+        self._factory.gossip = replace(self._factory.gossip, addresses=found.local)
+        self._factory.observed_addresses = found.seen
         self.runtime.log("info", "addresses", own=" ".join(found.local), seen=" ".join(found.seen))
-        return self._configure_records()
+        return self._own_record_updates()
 
-    def _configure_records(self) -> list[Message]:
-        """Tell each mesh what to publish in this node's record."""
+    def _own_record_updates(self) -> list[Message]:
         return [self._factory.self_configured(entry.stored) for entry in self._meshes.values()]
-
-    # Commands.
 
     def _handle_request(self, request: m.Request, now: float) -> list[Message]:
         try:
             if self._shutdown is not None:
                 raise LocalError("not-ready", "smeg-node is stopping", "start it again with `smeg-cli up`")
-            if self._factory.keys is None or not self._has_started_meshes:
+            if not self._has_started_meshes:
                 self._deferred.append(request)
                 return []
             helpers = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
@@ -294,11 +292,8 @@ class Node(Actor):
         except LocalError as error:
             return [m.Reply(request.request_id, problem=error.problem)]
 
-    # Failure and shutdown.
-
     def _actor_failed(self, failure: m.ActorFailed, now: float) -> list[Message]:
-        slot = self._supervisor.slot_of(failure.actor_id)
-        if slot is None:
+        if (slot := self._supervisor.slot_of(failure.actor_id)) is None:
             return []
         replies = self._supervisor.failed(slot, failure.problem, now)
         _, mesh = slot
@@ -306,7 +301,7 @@ class Node(Actor):
             return replies
         if mesh:
             return [*self._meshes.actor_failed(slot, failure.problem, now), *replies]
-        if self._factory.gossip is None or not self._has_control_socket:
+        if not self._has_bound_sockets():
             # The daemon has never worked, so a restart would only hide the problem from the user.
             self._shut_down(failure.problem)
         return replies

@@ -44,11 +44,10 @@ class ConfiguredJoin:
         """The configuration at the last read. After a reload, the token is read again at once."""
         self._token: Token | None = None
         self._failure: Problem | None = None
-        """Why there is no token, or why the last attempt with it has failed."""
+        """The last obstacle to joining, for `status`: an unreadable token, or a failed attempt."""
         self._attempt: MeshEntry | None = None
         self._attempt_at = 0.0
         self._backoff: Backoff | None = None
-        """None until an attempt with this token has failed."""
 
     @property
     def _source(self) -> str:
@@ -92,7 +91,8 @@ class ConfiguredJoin:
         if not self._source:
             self._token = self._failure = self._read_from = None
             return
-        self._check_attempt(schedule.now)
+        if self._attempt is not None:
+            self._check_attempt(self._attempt, schedule.now)
         self._read_if_due(schedule)
         token = self._token
         if token is None or token.mesh in self._meshes or token.mesh in self._no_rejoin:
@@ -104,10 +104,7 @@ class ConfiguredJoin:
                 self._schedule_retry(error.problem, schedule.now)
                 schedule.wake_at(self._attempt_at)
 
-    def _check_attempt(self, now: float) -> None:
-        attempt = self._attempt
-        if attempt is None:
-            return
+    def _check_attempt(self, attempt: MeshEntry, now: float) -> None:
         if attempt.progress is MeshProgress.STARTED:
             self._runtime.log("info", "joined", mesh=attempt.stored.name, by=self._source)
             self._attempt = self._failure = self._backoff = None
@@ -123,6 +120,7 @@ class ConfiguredJoin:
             self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, reset_after=10 * LONGEST_WAIT_SECONDS)
         wait = self._backoff.failed(now)
         if problem.code == "no-answer":
+            # Scale the wait, because a cap would remove its jitter. Waits of up to a second stay as they are.
             scaled_down = wait * MAX_UNANSWERED_WAIT_SECONDS / LONGEST_WAIT_SECONDS
             wait = min(wait, scaled_down + 1.0)
         self._failure, self._attempt_at = problem, now + wait
@@ -130,22 +128,19 @@ class ConfiguredJoin:
     def _read_if_due(self, schedule: Schedule) -> None:
         config = self._factory.config
         interval = READ_INTERVAL_SECONDS if self._needs_join() else MEMBER_READ_INTERVAL_SECONDS
-        if self._read_from is config and (config.token is not None or not schedule.is_due(self._read_at + interval)):
+        is_from_file = config.token is None
+        is_due = self._read_from is not config or (is_from_file and schedule.is_due(self._read_at + interval))
+        if not is_due:
             return
         self._read_from, self._read_at = config, schedule.now
         try:
-            text = read_configured_token(config.token_file) if config.token is None else decode(config.token.reveal())
-            if not text.strip():
-                raise LocalError("token-empty", "it is empty", "put a token from `smeg-cli invite` into it")
-            if not without_comments(text).strip():
-                raise LocalError("token-empty", "it has only comments", "put a token on a line without `#`")
-            token = read_token(without_comments(text))
+            token = _read_token(config)
         except LocalError as error:
             self._token, self._failure = None, error.problem
         else:
             if token != self._token:
                 self._token, self._failure, self._backoff, self._attempt_at = token, None, None, schedule.now
-        if config.token is None:
+        if is_from_file:
             schedule.wake_at(self._read_at + interval)
 
     def _needs_join(self) -> bool:
@@ -165,3 +160,12 @@ class ConfiguredJoin:
         if failure is None:
             return [NOT_JOINED.problem(message)]
         return [NOT_JOINED.problem(f"{message}: {failure.message}", "failed", advice=failure.hint)]
+
+
+def _read_token(config: Config) -> Token:
+    text = read_configured_token(config.token_file) if config.token is None else decode(config.token.reveal())
+    if not text.strip():
+        raise LocalError("token-empty", "it is empty", "put a token from `smeg-cli invite` into it")
+    if not without_comments(text).strip():
+        raise LocalError("token-empty", "it has only comments", "put a token on a line without `#`")
+    return read_token(without_comments(text))

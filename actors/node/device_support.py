@@ -19,31 +19,32 @@ class DeviceSupport:
     def __init__(self, factory: ActorFactory, supervisor: Supervisor) -> None:
         self._factory = factory
         self._supervisor = supervisor
-        self._with_devices: set[str] = set()
-        """The meshes with devices that use this node as their DNS server."""
+        self._meshes_needing_dns: set[str] = set()
         self._services: dict[str, m.DeviceServices] = {}
+        """By mesh: what this host can do for devices, such as DNS and internet access."""
         self._import_problem: Problem | None = None
 
     def handle(self, message: Message) -> None:
         match message:
             case m.DeviceServices(mesh):
                 self._services[mesh] = message
-            case m.DevicesServed(mesh, clients) if any(client.details for client in clients):
-                self._with_devices.add(mesh)
+            case m.DevicesServed(mesh, devices) if any(device.details for device in devices):
+                # DNS is served only to devices whose settings (`details`) this node knows.
+                self._meshes_needing_dns.add(mesh)
                 self._import_actors()
             case m.DevicesServed(mesh):
-                self._with_devices.discard(mesh)
+                self._meshes_needing_dns.discard(mesh)
             case m.MeshStopped(mesh):
-                self._with_devices.discard(mesh)
+                self._meshes_needing_dns.discard(mesh)
                 self._services.pop(mesh, None)
 
     def optional_actors(self) -> Iterator[ActorKind]:
-        has_devices = bool(self._with_devices) and self._import_problem is None
+        has_devices = bool(self._meshes_needing_dns) and self._import_problem is None
         optional = self._factory.environment.optional
         return (kind for kind, actor in optional.items() if has_devices or not isinstance(actor, ActorForDevices))
 
     def problems(self) -> list[Problem]:
-        return [self._import_problem] if self._import_problem is not None and self._with_devices else []
+        return [self._import_problem] if self._import_problem is not None and self._meshes_needing_dns else []
 
     def services(self, mesh: StoredMesh) -> m.DeviceServices:
         return self._services.get(mesh.id) or m.DeviceServices(mesh.id)
@@ -51,15 +52,15 @@ class DeviceSupport:
     def check(self, mesh: StoredMesh, wants_exit: bool) -> None:
         """Raises `LocalError` if a new device would not work."""
         services = self.services(mesh)
-        exit_setting = self._factory.config.exit_in_force
-        if wants_exit and not exit_setting.use and not (exit_setting.offer and services.may_be_exit):
-            message = (
-                "a device reaches the internet through its peer, and this node neither is an exit node nor uses one"
-            )
-            raise LocalError("device-needs-exit", message, "run `smeg-cli exit offer` or `smeg-cli exit use` first")
+        effective_exit = self._factory.config.exit_in_force
+        reaches_internet = effective_exit.use or (effective_exit.offer and services.may_be_exit)
+        if wants_exit and not reaches_internet:
+            text = "a device reaches the internet through its peer, and this node neither is an exit node nor uses one"
+            raise LocalError("device-needs-exit", text, "run `smeg-cli exit offer` or `smeg-cli exit use` first")
         if services.problem is not None:
             raise LocalError(services.problem.code, services.problem.message, services.problem.hint)
         for kind, actor in self._actors().items():
+            # The test binds the DNS port, which a running actor holds. A daemon-wide actor has an empty mesh id.
             if self._supervisor.have_ended([(kind, "")]):
                 actor.check_interface(mesh.interface)
 

@@ -1,7 +1,8 @@
 """Pauses this daemon while an older daemon with the same keys is running, as on a cloned machine.
 
-`DuplicateDetector` finds the other daemon. Paused meshes have no interface and publish nothing, and their state stays
-on disk. After a minute, a daemon with a configured token and without admin keys moves its state aside and exits.
+`DuplicateDetector` finds that duplicate with challenges ("greetings"), which a few members reflect to every daemon with
+these keys. Paused meshes have no interface and publish nothing, and their state stays on disk. After a minute, a daemon
+with a configured token and without admin keys moves its state aside and exits.
 `actors/program.py` starts it again, and it joins with new keys.
 """
 
@@ -22,7 +23,7 @@ from smeg.problems.members import DUPLICATE_IDENTITY
 from smeg.schedule import Schedule
 
 NEW_MEMBER_AFTER = 60.0
-"""Seconds for which the other daemon must keep answering before this daemon becomes a new member."""
+"""Seconds for which the duplicate must keep answering before this daemon becomes a new member."""
 MOVE_ASIDE_RETRY = 5.0
 """Seconds until `SetStateAside` is repeated."""
 
@@ -56,18 +57,20 @@ class DuplicateIdentityHandler:
 
     def act(self, schedule: Schedule) -> list[Message]:
         out = self._detector.act(schedule)
-        pause, meshes = self._detector.pause, self._meshes
+        pause, is_paused = self._detector.pause, self._meshes.pause_reason is not None
         if pause is None:
-            if meshes.pause_reason is not None:
+            if is_paused:
                 self._runtime.log("info", "the other daemon no longer answers, so this daemon resumes")
-                meshes.resume()
-            return out
-        if meshes.pause_reason is None:
+                self._meshes.resume()
+        elif not is_paused:
             self._runtime.log("warning", "an earlier daemon has the keys of this node, so this daemon pauses")
             self._has_disconnected = False
-            return [*out, *meshes.pause(self._problem(pause), schedule.now)]
-        if any(entry.phase is not MeshPhase.PAUSED for entry in meshes.values()):
-            return out
+            out += self._meshes.pause(self._problem(pause), schedule.now)
+        elif all(entry.phase is MeshPhase.PAUSED for entry in self._meshes.values()):
+            out += self._act_while_paused(pause, schedule)
+        return out
+
+    def _act_while_paused(self, pause: Pause, schedule: Schedule) -> list[Message]:
         if not self._has_disconnected:
             # Restart Gossip to close its connections, or members would keep sending this node's messages here.
             self._has_disconnected = True
@@ -75,8 +78,8 @@ class DuplicateIdentityHandler:
         has_lasted = pause.answered_at >= pause.since + NEW_MEMBER_AFTER
         if has_lasted and self._may_become_new_member() and schedule.is_due(self._move_aside_at):
             self._move_aside_at = schedule.now + MOVE_ASIDE_RETRY
-            out.append(m.SetStateAside())
-        return out
+            return [m.SetStateAside()]
+        return []
 
     def _has_admin_keys(self) -> bool:
         stored = (entry.stored for entry in self._meshes.values())
@@ -90,10 +93,8 @@ class DuplicateIdentityHandler:
 
     def _problem(self, pause: Pause) -> Problem:
         mesh = self._meshes.names().get(pause.mesh, pause.mesh)
-        message = (
-            f"another daemon with the keys of this node answers in {mesh}, so this daemon has stopped its tunnels and "
-            "publishes nothing"
-        )
+        consequence = "this daemon has stopped its tunnels and publishes nothing"
+        message = f"another daemon with the keys of this node answers in {mesh}, so {consequence}"
         if self._may_become_new_member():
             return DUPLICATE_IDENTITY.problem(message, "will_join_as_new")
         return DUPLICATE_IDENTITY.problem(message, "has_admin_keys" if self._has_admin_keys() else "paused")

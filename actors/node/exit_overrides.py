@@ -17,19 +17,20 @@ from smeg.replacing import replace
 
 
 def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
-    node, or_direct = arguments.get("node", ""), arguments.get("or_direct", False)
-    override = ExitOverride(arguments["use"], node, or_direct, config.exit.offer, arguments.get("local_names", False))
+    node, name = arguments.get("node", ""), arguments.get("name", "")
+    or_direct, local_names = arguments.get("or_direct", False), arguments.get("local_names", False)
+    override = ExitOverride(arguments["use"], node, or_direct, offer=config.exit.offer, local_names=local_names)
     if not override.use:
+        # `turned_off` holds the value of `exitUse` that is overridden, so that a new value applies again.
         return replace(config, exit=replace(override, turned_off=config.exit_use))
     if not config.exit_use:
         return replace(config, exit=override)
-    is_same_exit = (
-        matches_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
-    )
-    if not is_same_exit or (or_direct, override.local_names) != (config.exit_or_direct, config.exit_local_names):
-        alternative = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
-        raise set_in_configuration_error("exitUse", "the exit node of this host", alternative)
-    return replace(config, exit=replace(config.exit, paused_until=0, turned_off=""))
+    is_same_exit = matches_exit(config.exit_use, node, name) if node else config.exit_use == ANY_EXIT
+    has_same_flags = or_direct == config.exit_or_direct and local_names == config.exit_local_names
+    if is_same_exit and has_same_flags:
+        return replace(config, exit=replace(config.exit, paused_until=0, turned_off=""))
+    alternative = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
+    raise set_in_configuration_error("exitUse", "the exit node of this host", alternative)
 
 
 def _equivalent_command(config: Config) -> str:
@@ -39,8 +40,7 @@ def _equivalent_command(config: Config) -> str:
     return " ".join(["smeg-cli exit use", *words, *(flag for flag, is_set in flags.items() if is_set)])
 
 
-def overridden_keys(config: Config) -> list[Problem]:
-    """The note for `status` while `exit off` overrides `exitUse`."""
+def exit_off_notes(config: Config) -> list[Problem]:
     if not config.is_exit_turned_off:
         return []
     message = f"internet traffic leaves directly: `smeg-cli exit off` has overridden `exitUse: {config.exit_use}`"

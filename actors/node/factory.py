@@ -94,15 +94,13 @@ class ActorFactory:
     ) -> WireGuardDeviceActor:
         """The actor for the mesh's WireGuard interface. `ports`: the UDP ports to try in turn."""
         environment = self.environment
-        configured = self.interface_configured(stored)
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
-        # A new member does not wait for its firewall: the join must return with an address, and nobody knows its key.
+        # Tunnels wait for the firewall, except on a new member. Nobody knows its key, and its join needs an address.
         awaits_firewall = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
-        device = InterfaceSettings(
-            ports, configured, environment.handshake_interval, stored.former, stored.worked, awaits_firewall
-        )
+        configured, interval = self.interface_configured(stored), environment.handshake_interval
+        settings = InterfaceSettings(ports, configured, interval, stored.former, stored.worked, awaits_firewall)
         return environment.device(
-            self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
+            self._runtime, stored.id, self._own, spec, settings, environment.open_backend, environment.underlay()
         )
 
     def self_configured(self, stored: StoredMesh) -> m.SelfConfigured:
@@ -110,35 +108,34 @@ class ActorFactory:
 
     def interface_configured(self, stored: StoredMesh) -> m.InterfaceConfigured:
         config = self.config
-        return m.InterfaceConfigured(
-            stored.id,
-            config.mtu,
-            config.keep_alive_wg,
-            config.routes.of(stored.id, stored.name).bridge,
-            config.hooks.with_variables(stored.id, stored.name, config.name),
-        )
+        bridge = config.routes.of(stored.id, stored.name).bridge
+        hooks = config.hooks.with_variables(stored.id, stored.name, config.name)
+        return m.InterfaceConfigured(stored.id, config.mtu, config.keep_alive_wg, bridge, hooks)
 
     def _membership_core(self, stored: StoredMesh, origin: Origin) -> Membership:
-        runtime, keys = self._runtime, self._keys
         store = self.environment.document_store(stored.id)
-        random = runtime.random(f"membership@{stored.id}")
-        interval = self.config.repair_interval
-        curve = x25519_public(keys.curve)
-        has_others = origin is Origin.JOINED or any(contact.curve != curve for contact in stored.contacts)
-        own = self._own, keys.identity, keys.curve
-        recovery = Recovery(store, stored.name, stored.manifest)
+        own_curve = x25519_public(self._keys.curve)
         return Membership(
-            stored.id, *own, store, random, runtime.wall, interval, stored.documents, has_others, recovery
+            mesh=stored.id,
+            own=self._own,
+            identity=self._keys.identity,
+            curve=self._keys.curve,
+            store=store,
+            random=self._runtime.random(f"membership@{stored.id}"),
+            wall=self._runtime.wall,
+            repair_interval=self.config.repair_interval,
+            documents=stored.documents,
+            has_others=origin is Origin.JOINED or any(contact.curve != own_curve for contact in stored.contacts),
+            recovery=Recovery(store, stored.name, stored.manifest),
         )
 
     def _heartbeat_core(self, stored: StoredMesh) -> Heartbeat:
-        config = self.config
         detection = DetectionConfig(
-            config.heart_beat_interval,
-            config.suspect_after,
-            config.restart_grace,
-            self.environment.fast_detection,
-            config.hide_after,
+            interval=self.config.heart_beat_interval,
+            suspect_after=self.config.suspect_after,
+            restart_grace=self.config.restart_grace,
+            fast=self.environment.fast_detection,
+            hide_after=self.config.hide_after,
         )
         dead_for = {prefix: self._runtime.wall() - since for prefix, since in stored.dead_since}
         return Heartbeat(stored.id, self._own, detection, self._runtime.random(f"heartbeat@{stored.id}"), dead_for)
@@ -151,8 +148,7 @@ class ActorFactory:
         return PathsActor(runtime, mesh, core)
 
     def _mesh_core(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:
-        runtime = self._runtime
-        verifier = self.environment.verifier()
+        runtime, verifier = self._runtime, self.environment.verifier()
         random = runtime.random(f"mesh@{stored.id}")
         settings = self._mesh_settings(stored)
         return Mesh(stored, origin, self._keys, settings, verifier, random, runtime.entropy, runtime.wall, token)
@@ -163,29 +159,24 @@ class ActorFactory:
         discovers_address = config.ip_discovery == "peers" and not config.public_endpoint
         observed = self.observed_addresses if discovers_address else ()
         public = config.public_endpoint or tuple(map(HostPort, (*observed, *self._gossip.addresses)))
-        gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
-        configured = [each.host for each in config.public_endpoint]
-        lan = lan_addresses(configured, self._gossip.addresses, config.gossip_address)
-        # The endpoints may still change: no member has observed this host's address yet, or a port mapping may come.
-        provisional = (discovers_address and not observed) or config.port_mapping
-        role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
+        configured_hosts = [each.host for each in config.public_endpoint]
+        lan = lan_addresses(configured_hosts, self._gossip.addresses, config.gossip_address)
         return MeshSettings(
-            config.name,
-            role,
-            gossip,
-            config.keep_alive_wg,
-            provisional,
-            mesh_config.alias,
-            mesh_config.services,
-            self.environment.protocol,
-            config.routes.forwards_for_others,
-            tuple(Endpoint(host, self._gossip.port) for host in lan),
+            name=config.name,
+            role=RoleSetting.METERED if config.metered else RoleSetting(config.role),
+            gossip=tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public),
+            keepalive=config.keep_alive_wg,
+            # The endpoints may still change: no member has observed this host's address, or a port mapping may come.
+            provisional=(discovers_address and not observed) or config.port_mapping,
+            alias=mesh_config.alias,
+            services=mesh_config.services,
+            protocol=self.environment.protocol,
+            forwards_for_others=config.routes.forwards_for_others,
+            lan=tuple(Endpoint(host, self._gossip.port) for host in lan),
         )
 
 
 def host_settings(config: Config) -> HostSettings:
-    exit_setting, shared = config.exit_in_force, config.shared_in_force
-    opens_firewalls = config.packet_filter == "manage"
-    return HostSettings(
-        config.routes, exit_setting, shared, Mode(config.forwarding), opens_firewalls, config.container_dns
-    )
+    exit_setting, shared, mode = config.exit_in_force, config.shared_in_force, Mode(config.forwarding)
+    opens_firewalls, answers_containers = config.packet_filter == "manage", config.container_dns
+    return HostSettings(config.routes, exit_setting, shared, mode, opens_firewalls, answers_containers)

@@ -89,7 +89,7 @@ class MeshEntry(Struct):
     """The pending requests to create, join or leave the mesh. They are answered when it is up, or deleted."""
     phase: MeshPhase = MeshPhase.RUNNING
     deadline: float = 0.0
-    """While `is_waiting`, the earliest time to read the mesh again. Otherwise, when to give up on stopping actors."""
+    """When to give up on stopping the actors, in the phases PAUSING and STOPPING."""
     is_ephemeral: bool = False
     started_cleanup_actor: bool = False
     """Whether a WireGuard device actor was started only to remove the interface."""
@@ -99,6 +99,8 @@ class MeshEntry(Struct):
     """Why the mesh has ended. None if this node has left it."""
     ended: EndedMesh | None = None
     """The same reason, if the Store has to save it for `status`."""
+    retry_at: float = 0.0
+    """The earliest time to read the mesh again, while `is_waiting`."""
 
     def advance(self, event: MeshEvent) -> bool:
         """Take the transition for `event`. Returns whether the current phase has one."""
@@ -109,6 +111,10 @@ class MeshEntry(Struct):
     @property
     def origin(self) -> Origin:
         return _ORIGINS.get(self.progress, Origin.RESUMED)
+
+    @property
+    def is_established(self) -> bool:
+        return self.progress in (MeshProgress.SAVED, MeshProgress.STARTED)
 
     @property
     def is_ending(self) -> bool:
@@ -128,7 +134,7 @@ class MeshEntry(Struct):
 
     @property
     def is_member(self) -> bool:
-        return self.origin is Origin.RESUMED and not self.is_ending
+        return self.is_established and not self.is_ending
 
     @property
     def is_configured_join(self) -> bool:
@@ -137,6 +143,7 @@ class MeshEntry(Struct):
 
     @property
     def slots(self) -> list[Slot]:
+        """The keys (actor kind and mesh id) under which the supervisor has the mesh's actors."""
         return [(kind, self.stored.id) for kind in MESH_ACTORS]
 
     @property
@@ -159,6 +166,7 @@ class MeshEntry(Struct):
         return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
 
     def add_request(self, request_id: int) -> None:
+        """The oldest ids are dropped: the control socket admits no more requests at a time, so they have timed out."""
         self.request_ids = [*self.request_ids[-MAX_PENDING_REQUESTS:], request_id]
 
     def answer_requests(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:

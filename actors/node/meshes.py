@@ -28,14 +28,14 @@ from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
 from smeg.interface.interface_names import interface_name
 from smeg.local import authority
-from smeg.local.startup import Keys, Origin
+from smeg.local.startup import Keys
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-_NO_PORT = 0
+_NO_INTERFACE, _NO_PORT = "", 0
 MAX_MESHES = 64
 PORTS_TRIED = 16
 LOAD_RETRY = 5.0
@@ -45,6 +45,8 @@ END_SHOWN_FOR = 7 * DAY
 
 
 class Meshes(dict[str, MeshEntry]):
+    """By mesh id. An entry's `progress` says how far its mesh has ever come, and `phase` what the actors do now."""
+
     def __init__(self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems) -> None:
         super().__init__()
         self._runtime = runtime
@@ -66,8 +68,6 @@ class Meshes(dict[str, MeshEntry]):
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
         return entry
 
-    # Starting.
-
     def create(self, name: str, keys: Keys, request_id: int) -> None:
         """Start a new mesh. Raises `LocalError`."""
         self._check_may_add()
@@ -77,7 +77,9 @@ class Meshes(dict[str, MeshEntry]):
         entropy = self._runtime.entropy
         wireguard, wall = new_secret(entropy), self._runtime.wall()
         taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
-        stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", _NO_PORT, entropy, wall, taken)
+        stored = authority.create_mesh(
+            name, keys.identity, keys.curve, wireguard, _NO_INTERFACE, _NO_PORT, entropy, wall, routed=taken
+        )
         self._add(MeshEntry(stored, MeshProgress.CREATING, request_ids=[request_id]))
 
     def join(self, token: Token, *request_ids: int) -> MeshEntry:
@@ -87,10 +89,8 @@ class Meshes(dict[str, MeshEntry]):
             message = f"this node is already starting or joining {token.name}"
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
         wireguard = new_secret(self._runtime.entropy)
-        stored = StoredMesh(token.mesh, token.name, token.admin.root, "", _NO_PORT, wireguard, ())
-        entry = MeshEntry(stored, MeshProgress.JOINING, token, [*request_ids])
-        self._add(entry)
-        return entry
+        stored = StoredMesh(token.mesh, token.name, token.admin.root, _NO_INTERFACE, _NO_PORT, wireguard, admission=())
+        return self._add(MeshEntry(stored, MeshProgress.JOINING, token, request_ids=[*request_ids]))
 
     def _check_not_paused(self) -> None:
         if (reason := self.pause_reason) is not None:
@@ -102,24 +102,25 @@ class Meshes(dict[str, MeshEntry]):
             message = f"a node can be in at most {MAX_MESHES} meshes"
             raise LocalError("too-many-meshes", message, "leave another mesh first")
 
-    def _add(self, entry: MeshEntry) -> None:
+    def _add(self, entry: MeshEntry) -> MeshEntry:
         """Fill in the name of the mesh's interface, and start the mesh."""
         taken = {other.stored.interface for other in self.values()}
         entry.stored = replace(entry.stored, interface=interface_name(entry.stored.name, entry.stored.id, taken))
         self[entry.stored.id] = entry
         self.start(entry)
+        return entry
 
     def start(self, entry: MeshEntry) -> None:
         entry.started_cleanup_actor = False
-        self._start_device(entry)
+        self._start_interface_actor(entry)
         for actor in self._factory.make_core_actors(entry.stored, entry.origin, entry.token):
             self._supervisor.start(actor)
         # The actors have the documents now, and a large mesh has many. They are read again for the next start.
         entry.stored = replace(entry.stored, documents=())
-        # Control ignores messages about an unknown mesh, so this has to arrive before the new actors begin.
+        # Control ignores a mesh until its name and state are announced, so do that before the new actors begin.
         self._supervisor.tell((ActorKind.CONTROL, ""), entry.announcement())
 
-    def _start_device(self, entry: MeshEntry) -> None:
+    def _start_interface_actor(self, entry: MeshEntry) -> None:
         ports = self._ports_to_try(entry.stored)
         # Another mesh may start before this interface has its port. That mesh must try a different one.
         entry.port = ports[0]
@@ -143,14 +144,12 @@ class Meshes(dict[str, MeshEntry]):
         entry = self.get(started.mesh)
         if entry is None or entry.is_ending or entry.progress is MeshProgress.STARTED:
             return []
-        if entry.origin is not Origin.RESUMED:
+        if not entry.is_established:
             self._problems.clear_ended_meshes()
         entry.progress, entry.token, entry.is_ephemeral = MeshProgress.STARTED, None, started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
         response = JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
         return entry.answer_requests(response)
-
-    # Restarting.
 
     def actor_failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
         """Restart the mesh of this actor. A mesh that was being created or joined ends instead."""
@@ -158,7 +157,7 @@ class Meshes(dict[str, MeshEntry]):
         entry = self[mesh]
         if entry.phase is not MeshPhase.RUNNING:
             return []
-        if entry.origin is not Origin.RESUMED:
+        if not entry.is_established:
             self.stop(mesh, problem, now)
             return []
         return self._restart(entry, self._supervisor.restart_time(slot) or now, now)
@@ -173,14 +172,14 @@ class Meshes(dict[str, MeshEntry]):
 
     def _restart(self, entry: MeshEntry, not_before: float, now: float) -> list[Message]:
         entry.advance(MeshEvent.RESTART)
-        entry.deadline = not_before
+        entry.retry_at = not_before
         self._supervisor.stop(entry.slots, now + STOP_TIMEOUT)
         return [entry.announcement(), *entry.answer_requests(None, entry.interrupted)]
 
     def load_failed(self, mesh: str, now: float) -> None:
         entry = self.get(mesh)
         if entry is not None and entry.advance(MeshEvent.LOAD_FAILED):
-            entry.deadline = now + LOAD_RETRY
+            entry.retry_at = now + LOAD_RETRY
 
     def loaded(self, stored: StoredMesh) -> None:
         entry = self.get(stored.id)
@@ -194,8 +193,6 @@ class Meshes(dict[str, MeshEntry]):
         if self.pause_reason is None:
             entry.advance(MeshEvent.RESUME)
             self.start(entry)
-
-    # Pausing.
 
     def pause(self, reason: Problem, now: float) -> list[Message]:
         """Stop all meshes until `resume`. A mesh that was being created or joined ends instead."""
@@ -218,8 +215,6 @@ class Meshes(dict[str, MeshEntry]):
             if entry.advance(MeshEvent.RESUME):
                 self.start(entry)
 
-    # Ending.
-
     def stop(self, mesh: str, problem: Problem | None, now: float) -> None:
         """End the mesh on this node. `problem` is None if the node has left it."""
         entry = self.get(mesh)
@@ -229,7 +224,7 @@ class Meshes(dict[str, MeshEntry]):
         entry.advance(MeshEvent.END)
         entry.deadline = now + STOP_TIMEOUT
         entry.problem = problem
-        if problem is not None and entry.origin is Origin.RESUMED:
+        if problem is not None and entry.is_established:
             entry.ended = EndedMesh(mesh, problem, self._runtime.wall())
             self.show_ended(entry.ended, now)
         elif problem is not None and (earlier := self._problems.why_ended(mesh)) is not None:
@@ -260,12 +255,12 @@ class Meshes(dict[str, MeshEntry]):
                 self._remove_interface(entry, deadline)
 
     def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
-        """Have the WireGuard device actor remove the interface and run the hooks. If the actor has died before that,
+        """Have the interface's actor remove it and run the hooks (`release`). If the actor has died before that,
         start one more. Call this repeatedly until the actor has stopped, because it may still fail."""
         supervisor, slot = self._supervisor, (ActorKind.WIREGUARD_DEVICE, entry.stored.id)
         if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.started_cleanup_actor:
             entry.started_cleanup_actor = True
-            self._start_device(entry)
+            self._start_interface_actor(entry)
             # With an empty registry, its messages reach nobody.
             supervisor.tell(slot, ActorRegistry(0, {}))
         supervisor.release([slot])
@@ -284,9 +279,8 @@ class Meshes(dict[str, MeshEntry]):
         result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}
         return entry.answer_requests(result | {"keys": keys_folder} if keys_folder else result)
 
-    # The steps that wait until the actors of a mesh have ended.
-
     def act(self, schedule: Schedule) -> list[Message]:
+        """Take the steps that wait until the actors of a mesh have ended."""
         out: list[Message] = []
         for mesh, entry in self.items():
             is_taken_down = entry.phase in (MeshPhase.STOPPING, MeshPhase.PAUSING)
@@ -294,15 +288,15 @@ class Meshes(dict[str, MeshEntry]):
                 self._remove_interface(entry, entry.deadline)
             if not self._supervisor.have_ended(entry.slots):
                 continue
-            if entry.is_waiting and not schedule.is_due(entry.deadline):
+            if entry.is_waiting and not schedule.is_due(entry.retry_at):
                 continue
-            if not entry.advance(MeshEvent.ACTORS_ENDED):
-                continue
+            has_new_phase = entry.advance(MeshEvent.ACTORS_ENDED)
             if is_taken_down:
                 self._supervisor.forget(entry.slots)
                 # The actors may have sent other messages after their own `MeshStopped`, or failed before they sent it.
                 out += [m.MeshStopped(mesh, entry.problem), *([entry.announcement()] if entry.is_paused else [])]
-            out += entry.store_requests()
+            if has_new_phase:
+                out += entry.store_requests()
         return out
 
 

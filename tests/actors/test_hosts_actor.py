@@ -73,7 +73,7 @@ def test_names_that_another_program_has_removed_are_back_after_the_next_check(na
 def test_a_route_that_clashes_with_the_mesh_is_found_by_the_next_check(
     names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("actors.dns.hosts_actor._clashing_networks", lambda *_: [IPv4Network("10.0.0.0/8")])
+    monkeypatch.setattr("actors.dns.hosts_actor._overlapping_networks", lambda *_: [IPv4Network("10.0.0.0/8")])
     names.check()
     assert names.calls["write"] == 1
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from actors.node.exit_overrides import overridden_keys
+from actors.node.exit_overrides import exit_off_notes
 from actors.node.factory import host_settings
 from actors.node.overrides import OVERRIDE_HANDLERS
 from smeg.commands.catalogue import find
@@ -80,7 +80,7 @@ def test_the_keys_for_default_routes_can_be_overridden() -> None:
 def test_exit_off_overrides_the_key_until_it_is_undone_or_the_key_changes() -> None:
     off = after(parse("exitUse: paris", "node.yaml"), "exit", use=False)
     assert not reloaded(off, "exitUse: paris").routes.uses_exit
-    assert "`smeg-cli exit use paris`" in overridden_keys(off)[0].hint
+    assert "`smeg-cli exit use paris`" in exit_off_notes(off)[0].hint
     assert after(off, "exit", use=True, node=PARIS, name="paris").routes.uses_exit
     assert reloaded(off, "exitUse: rome").routes.uses_exit
 
