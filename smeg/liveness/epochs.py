@@ -151,7 +151,8 @@ class Epochs:
         vouched = self._probes.lagging_but_recently_heard(now)
         for key in self._recipients.own_clients:
             client = self._probes.monitored[key]
-            if key not in self._states.offline and not client.is_silent and (client.was_heard or key in nearly_pruned):
+            seems_alive = key not in self._states.offline and not client.is_unresponsive
+            if seems_alive and (client.was_heard or key in nearly_pruned):
                 vouched.append(key)
         return vouched
 

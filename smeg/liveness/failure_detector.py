@@ -135,7 +135,7 @@ class FailureDetector:
 
     def receive_pong(self, sender: NodeKey, arrived_at: float, now: float) -> None:
         member = self._probes.monitored.get(sender)
-        if member is not None and member.silent_since is not None and member.is_fresh(arrived_at, now):
+        if member is not None and member.waiting_since is not None and member.is_fresh(arrived_at, now):
             self._drop_suspicions(sender)
             # A grace period goes on, because only a heartbeat reports the member's lag (its processing delay).
             member.reset(max(member.last_seen, arrived_at))
@@ -221,7 +221,7 @@ class FailureDetector:
         if key not in self._probes.monitored:
             return []
         member = self._probes.monitored[key]
-        member.is_silent = member.timed_out = True
+        member.is_unresponsive = member.timed_out = True
         return self._suspect_once(Suspicion(key, MemberState.DAEMON_DOWN), now)
 
     def host_unreachable(self, key: NodeKey, now: float) -> list[Message]:

@@ -59,11 +59,17 @@ class _Outage(Struct):
     """A monitored member without a connection."""
 
     retry_at: float
-    endpoints: tuple[Endpoint, ...] = ()
-    """The endpoints that are dialled."""
-    outcomes: dict[Endpoint, Outcome] = field(default_factory=dict)
-    """The results of this round."""
+    dialled_endpoints: tuple[Endpoint, ...] = ()
+    round_outcomes: dict[Endpoint, Outcome] = field(default_factory=dict)
     quick_retries: int = QUICK_RETRIES
+
+    def add_to_round(self, endpoint: Endpoint, outcome: Outcome) -> set[Outcome]:
+        """Once every dialled endpoint has an outcome, start a new round and return the outcomes. Until then, none."""
+        self.round_outcomes[endpoint] = outcome
+        if not self.dialled_endpoints or any(each not in self.round_outcomes for each in self.dialled_endpoints):
+            return set()
+        outcomes, self.round_outcomes = set(self.round_outcomes.values()), {}
+        return outcomes
 
 
 class _History(Struct):
@@ -97,15 +103,12 @@ class MonitoredLinks:
         self._drop_unmonitored()
 
     def _drop_unmonitored(self) -> None:
-        for curve in [curve for curve in self._outages if not self._monitored_as(curve)]:
-            del self._outages[curve]
+        self._outages = {curve: outage for curve, outage in self._outages.items() if self._monitored_as(curve)}
 
     def _monitored_as(self, curve: bytes) -> list[tuple[str, NodeKey]]:
         """The meshes in which the holder of this CURVE key is monitored, and its node key there."""
         holders = self._address_book.members_with(curve)
         return [(mesh, member) for mesh, member in holders if member in self._monitored.get(mesh, ())]
-
-    # Connections.
 
     def disconnected(self, curve: bytes, now: float) -> None:
         """The last connection with this member has ended, and this node did not close it."""
@@ -143,25 +146,22 @@ class MonitoredLinks:
             outage.quick_retries -= 1
             outage.retry_at = min(outage.retry_at, now + self._random.uniform(*QUICK_RETRY_SECONDS))
         history = self._history(curve)
-        if history.endpoint is None:
-            # This node has never reached the member itself, so only a whole round of attempts is evidence.
-            outage.outcomes[endpoint] = outcome
-            if not outage.endpoints or any(each not in outage.outcomes for each in outage.endpoints):
-                return []
-            outcomes, outage.outcomes = set(outage.outcomes.values()), {}
-            if Outcome.ACCEPTED in outcomes or Outcome.REFUSED not in outcomes:
-                return []
-            history.endpoint, outcome = endpoint, Outcome.REFUSED
-        elif endpoint != history.endpoint:
+        if history.endpoint is not None:
+            return self._evidence(curve, outcome) if endpoint == history.endpoint else []
+        # This node has never reached the member itself, so only a whole round of attempts is evidence.
+        outcomes = outage.add_to_round(endpoint, outcome)
+        if Outcome.ACCEPTED in outcomes or Outcome.REFUSED not in outcomes:
             return []
+        history.endpoint = endpoint
+        return self._evidence(curve, Outcome.REFUSED)
+
+    def _evidence(self, curve: bytes, outcome: Outcome) -> list[m.LinkRefused | m.LinkSilent]:
         match outcome:
             case Outcome.REFUSED:
                 return [m.LinkRefused(mesh, member) for mesh, member in self._monitored_as(curve)]
             case Outcome.SILENT:
                 return [m.LinkSilent(mesh, member) for mesh, member in self._monitored_as(curve)]
         return []
-
-    # Dialling.
 
     def take_due(self, schedule: Schedule) -> list[Redial]:
         """The members to dial now. Each is due again later, until it is reached or no longer monitored."""
@@ -180,18 +180,15 @@ class MonitoredLinks:
     def set_dialled_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """The endpoints that are really dialled for a `Redial`, spelled as they will be in the results."""
         if outage := self._outages.get(curve):
-            outage.endpoints = endpoints
+            outage.dialled_endpoints = endpoints
             history = self._history(curve)
             if endpoints and history.endpoint not in endpoints:
                 # The member has moved: answers at the old endpoint say nothing about it.
                 history.endpoint = None
 
     def _history(self, curve: bytes) -> _History:
-        history = self._histories.get(curve)
-        if history is None:
-            history = self._histories[curve] = _History()
-            if len(self._histories) > MAX_HISTORIES:
-                self._histories.popitem(last=False)
-        else:
-            self._histories.move_to_end(curve)
+        history = self._histories.setdefault(curve, _History())
+        self._histories.move_to_end(curve)
+        if len(self._histories) > MAX_HISTORIES:
+            self._histories.popitem(last=False)
         return history

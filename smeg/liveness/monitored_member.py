@@ -12,6 +12,7 @@ overloaded observer may have dropped the heartbeats. Times are monotonic seconds
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from math import inf
 
 PRIMARY_OBSERVERS = 2
@@ -28,34 +29,31 @@ ARRIVAL_PRECISION = 0.05
 """Seconds. The kernel counts in ticks, so two readings of one arrival may differ by this much."""
 
 
+@dataclass(slots=True, eq=False)
 class MonitoredMember:
-    __slots__ = (
-        *("host_last_seen", "is_primary", "last_seen", "ping_at", "ping_left_at", "pings", "silent_since", "lag"),
-        *("is_silent", "timed_out", "timeout", "was_heard"),
-    )
+    last_seen: float
+    """For a new member, this is the end of its grace period, which may be in the future."""
+    timeout: float
+    is_primary: bool = True
+    """Whether this node is a primary observer of the member."""
+    waiting_since: float | None = None
+    """When the timeout began to run. None on an observer that is not primary, until it is alerted."""
+    ping_at: float = inf
+    pings: int = 0
+    """The pings since the last sign of life."""
+    first_ping_left_by: float = inf
+    is_unresponsive: bool = False
+    """Whether a timeout has passed since its last sign of life, even if this node's own link may be down."""
+    timed_out: bool = False
+    """Whether its current timeout is over, and this node's own link is not the cause."""
+    was_heard: bool = False
+    lag: float = 0.0
+    """The seconds by which it expects to be late, according to its last heartbeat."""
+    host_last_seen: float = -inf
+    """When its host last answered through the tunnel while its daemon was silent."""
 
-    def __init__(self, last_seen: float, timeout: float, is_primary: bool = True) -> None:
-        self.last_seen = last_seen
-        """In the future for a new member, until its grace period is over."""
-        self.timeout = timeout
-        self.is_primary = is_primary
-        """Whether this node is a primary observer of the member."""
-        self.silent_since = last_seen if is_primary else None
-        """None while no heartbeat is expected."""
-        self.ping_at = self._first_ping_at()
-        self.pings = 0
-        """The pings in the present silence."""
-        self.ping_left_at = inf
-        """The time by which the first of these pings had certainly left this node."""
-        self.is_silent = False
-        """Whether its timeout is over, even if this node's own link may be down."""
-        self.timed_out = False
-        """Whether its timeout is over, and this node's own link is not the cause."""
-        self.was_heard = False
-        self.lag = 0.0
-        """The lag in its last heartbeat: the seconds by which it expects to be late."""
-        self.host_last_seen = -inf
-        """When its host last answered through the tunnel while its daemon was silent."""
+    def __post_init__(self) -> None:
+        self.reset(self.last_seen)
 
     def set_timeout(self, timeout: float) -> None:
         self.ping_at += MISSED_AFTER * (timeout - self.timeout)
@@ -65,46 +63,50 @@ class MonitoredMember:
         """A new primary observer pings at once, because the member may have failed together with the former one."""
         if is_primary and not self.is_primary:
             self.expect_answer(self.timeout, now)
-            if self.silent_since is None:
-                self.silent_since = self.last_seen
+            if self.waiting_since is None:
+                self.waiting_since = self.last_seen
         elif self.is_primary and not is_primary and now < self.ping_at:
-            self.silent_since, self.pings = None, 0
+            self.waiting_since, self.pings = None, 0
         self.is_primary = is_primary
 
     def reset(self, now: float) -> None:
         """Restart the timers after a sign of life at this time."""
         self.last_seen = now
-        self.silent_since = now if self.is_primary else None
+        self.waiting_since = now if self.is_primary else None
         self.ping_at = self._first_ping_at()
         self.pings = 0
-        self.is_silent = self.timed_out = False
+        self.is_unresponsive = self.timed_out = False
 
     def wait_again(self, since: float) -> None:
-        """Restart the timers, but keep the member marked as silent."""
+        """Give the member another timeout, although it has shown no sign of life."""
         self.reset(since)
-        self.is_silent = True
+        self.is_unresponsive = True
 
     def is_fresh(self, arrived_at: float, now: float) -> bool:
-        """Whether a message, which may have waited in a queue, arrived after the last sign of life."""
-        return arrived_at == now or self.last_seen > now or arrived_at > self.last_seen + ARRIVAL_PRECISION
+        """Whether a message is a new sign of life. One that has waited in a queue may be older than the last one."""
+        has_not_waited, is_in_grace_period = arrived_at == now, self.last_seen > now
+        return has_not_waited or is_in_grace_period or arrived_at > self.last_seen + ARRIVAL_PRECISION
 
     def count_ping(self, sent_until: float) -> None:
         """Count a new ping. All earlier pings had left this node's send queue at the time `sent_until`."""
+        if self.pings == 1:
+            self.first_ping_left_by = sent_until
         self.pings += 1
-        if self.pings == 2:
-            self.ping_left_at = sent_until
 
     def timeout_at(self) -> float:
-        """When the member times out. If the first ping has left late, the member still gets its full time to answer."""
-        if self.silent_since is None or self.pings < 2:
+        """When the member times out. That takes a second ping, because only then is the first known to have left.
+        If it has left late, the member still gets its full time to answer."""
+        if self.waiting_since is None or self.pings <= 1:
             return inf
-        return max(self.silent_since + self.timeout, self.ping_left_at + MISSED_AFTER * self.timeout - PING_INTERVAL)
+        # `first_ping_left_by` was taken at the second ping, which normally follows the first after `PING_INTERVAL`.
+        answer_due_at = self.first_ping_left_by + MISSED_AFTER * self.timeout - PING_INTERVAL
+        return max(self.waiting_since + self.timeout, answer_due_at)
 
     def expect_answer(self, silence: float, now: float) -> None:
         """Start the timers, because another observer has missed the member for `silence` seconds. The member gets
         half of the timeout to answer, or more if this node has seen it since."""
-        if self.silent_since is None and self.last_seen <= now:
-            self.silent_since = max(self.last_seen - STAGGER, now - min(silence, MISSED_AFTER * self.timeout))
+        if self.waiting_since is None and self.last_seen <= now:
+            self.waiting_since = max(self.last_seen - STAGGER, now - min(silence, MISSED_AFTER * self.timeout))
             self.ping_at = max(now, self._first_ping_at())
 
     def _first_ping_at(self) -> float:
@@ -112,10 +114,10 @@ class MonitoredMember:
 
     def silence(self, now: float) -> float:
         """In seconds; 0 while no heartbeat is expected."""
-        return 0.0 if self.silent_since is None else now - self.silent_since
+        return 0.0 if self.waiting_since is None else now - self.waiting_since
 
     def missed_at(self) -> float:
-        return inf if self.silent_since is None else self.silent_since + MISSED_AFTER * self.timeout
+        return inf if self.waiting_since is None else self.waiting_since + MISSED_AFTER * self.timeout
 
     def is_missed(self, now: float) -> bool:
         """Whether a member that is being pinged is missed. Only a primary observer pings before that."""

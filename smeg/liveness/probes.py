@@ -1,12 +1,9 @@
 """Tracks the members that this node monitors: their timeouts, which of them need a ping, and which have timed out.
 
-This node is an *observer* of these members. Only a peer's first two (*primary*) observers always get its heartbeats. A
-member whose heartbeats stop goes through these stages, whose timers are in `monitored_member`:
-
-1. *Silent*: a heartbeat is overdue, and `failure_detector` pings the member.
-2. *Missed*: half of the timeout is over, and a primary observer alerts the other observers.
-3. *Timed out*: the timeout is over, and this node's own link is not the cause. Pings to *control targets*, members that
-   were just heard, test that link. `is_silent` is set at the timeout even if the test fails.
+This node is an *observer* of these members. Only a peer's first two (*primary*) observers always get its heartbeats. If
+a heartbeat is overdue, `failure_detector` pings the member. After half of the timeout the member is *missed*, and a
+primary observer alerts the other observers. After the whole timeout it is *unresponsive*. It has also *timed out* if
+this node's own link is not the cause. Pings to *control targets*, members that were just heard, test that link.
 
 A timeout grows with the RTT (`margin`), and with the member's *lag*: the seconds by which it reports being behind with
 its work. Times are monotonic seconds. `read_until` is the time up to which this node has read all incoming messages.
@@ -15,7 +12,6 @@ its work. Times are monotonic seconds. `read_until` is the time up to which this
 from __future__ import annotations
 
 from collections.abc import Mapping
-from heapq import nlargest
 from math import inf
 
 from smeg.documents.keys import NodeKey
@@ -42,14 +38,14 @@ FEW_MONITORED = 50
 
 
 class Probes:
-    """The timers of all monitored members. A grace period is a `last_seen` in the future."""
+    """The timers of all monitored members. A new member's timers start at the end of its grace period, so until then
+    its `last_seen` is in the future."""
 
     def __init__(
         self, own: NodeKey, suspect_after: float, states: MemberStates, budget: WorkBudget, grace: GracePeriods
     ) -> None:
         self._own = own
-        self._suspect_after = suspect_after
-        """The shortest timeout."""
+        self._min_timeout = suspect_after
         self._states = states
         self.monitored: dict[NodeKey, MonitoredMember] = {}
         self.monitored_peers: list[MonitoredMember] = []
@@ -62,8 +58,6 @@ class Probes:
         self._offline_at_last_update: set[NodeKey] = set()
         self.grace = grace
 
-    # Which members are monitored.
-
     def grant_grace(self, keys: list[NodeKey], now: float) -> None:
         """Give these members time to connect to their observers."""
         self.grace.grant(keys, now)
@@ -73,7 +67,7 @@ class Probes:
 
     def update(self, members: Members, now: float) -> None:
         """Monitor the members that the hash rings assign to this node. Those monitored before keep their timers."""
-        self._metered = members.metered
+        metered_before, self._metered = self._metered, members.metered
         self._is_peer = members.rings.is_peer(self._own)
         offline = self._states.offline
         self.grace.grant(self._offline_at_last_update - offline, now)
@@ -87,7 +81,7 @@ class Probes:
                 member = MonitoredMember(last_seen, self._timeout(key), is_primary)
             else:
                 member.set_primary(is_primary, now)
-                was_metered = member.timeout == METERED_TIMEOUT
+                was_metered = key in metered_before or self._own in metered_before
                 if self.is_metered(key) != was_metered:
                     member.set_timeout(self._timeout(key))
             self.monitored[key] = member
@@ -118,9 +112,7 @@ class Probes:
     def _timeout(self, key: NodeKey, lag: float = 0.0) -> float:
         if self.is_metered(key):
             return METERED_TIMEOUT
-        return member_timeout(self._suspect_after, lag, self.margin.of(key))
-
-    # Signs of life.
+        return member_timeout(self._min_timeout, lag, self.margin.of(key))
 
     def beat_received(self, key: NodeKey, lag: float, now: float) -> None:
         member = self.monitored[key]
@@ -134,9 +126,10 @@ class Probes:
         """Count any other message like a pong. `heard` has the arrival time of each member's last message."""
         for key, at in heard.items():
             member = self.monitored.get(key)
-            if member is None or member.silent_since is None or member.timed_out:
+            if member is None or member.waiting_since is None or member.timed_out:
                 continue
-            if at > member.last_seen + ARRIVAL_PRECISION and (member.pings or member.ping_at <= read_until):
+            is_overdue = member.pings > 0 or member.ping_at <= read_until
+            if is_overdue and at > member.last_seen + ARRIVAL_PRECISION:
                 member.reset(at)
 
     def longest_lag(self) -> float:
@@ -144,16 +137,14 @@ class Probes:
 
     def lagging_but_recently_heard(self, now: float) -> list[NodeKey]:
         """The members that report lag, but were heard so recently that no observer can have declared them dead."""
-        since = now - MISSED_AFTER * self._suspect_after
+        since = now - MISSED_AFTER * self._min_timeout
         lagging = ((key, each) for key, each in self.monitored.items() if each.lag and each.is_primary)
         return [key for key, member in lagging if since <= member.last_seen <= now and not member.timed_out]
-
-    # Silence.
 
     def missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
         """Another observer has heard nothing from this monitored member for `silence` seconds."""
         self.monitored[key].expect_answer(silence, now)
-        alerted = [each for each in self.monitored.values() if not each.is_primary and each.silent_since is not None]
+        alerted = [each for each in self.monitored.values() if not each.is_primary and each.waiting_since is not None]
         if len(alerted) > 1:
             self._start_all_timers(now)
 
@@ -164,7 +155,7 @@ class Probes:
 
     def next_check_at(self, is_cut_off: bool) -> float:
         """When the next ping or timeout is due."""
-        pings = [member.ping_at for member in self.monitored.values() if member.silent_since is not None]
+        pings = [member.ping_at for member in self.monitored.values() if member.waiting_since is not None]
         return min([*pings, *(member.timeout_at() for _, member in self._may_time_out(is_cut_off))], default=inf)
 
     def take_due_pings(self, read_until: float, now: float) -> list[NodeKey]:
@@ -194,14 +185,14 @@ class Probes:
         return [
             key
             for key, member in self.monitored.items()
-            if member.ping_at <= (now if member.pings else read_until) and member.silent_since is not None
+            if member.ping_at <= (now if member.pings else read_until) and member.waiting_since is not None
         ]
 
     def _ping_interval(self, key: NodeKey, now: float) -> float:
         if self.is_metered(key):
             return METERED_INTERVAL
         member = self.monitored[key]
-        if not self._is_peer and member.silence(now) > self._suspect_after:
+        if not self._is_peer and member.silence(now) > self._min_timeout:
             return max(PING_INTERVAL, client_ping_pause(member.silence(now)))
         return TIMED_OUT_PING_INTERVAL if member.timed_out else PING_INTERVAL
 
@@ -215,15 +206,15 @@ class Probes:
         if not any(self.monitored[key].is_missed(now) for key in pinged):
             return []
         silent = set(pinged)
-        last_seen = {key: member.last_seen for key, member in self.monitored.items() if member.last_seen <= now}
-        others = (key for key in reversed(last_seen) if key not in silent and not self.is_metered(key))
-        return nlargest(CONTROL_PINGS, others, key=last_seen.__getitem__)[::-1]
+        past_grace = {key: member.last_seen for key, member in self.monitored.items() if member.last_seen <= now}
+        candidates = (key for key in past_grace if key not in silent and not self.is_metered(key))
+        return sorted(candidates, key=past_grace.__getitem__)[-CONTROL_PINGS:]
 
     def time_out(self, read_until: float, is_cut_off: bool) -> list[NodeKey]:
         """Mark and return the members whose timeout is over."""
         self._pinged = {key: member for key, member in self._pinged.items() if member.pings}
         for member in self._pinged.values():
-            member.is_silent |= member.timeout_at() <= read_until
+            member.is_unresponsive |= member.timeout_at() <= read_until
         found = [key for key, member in self._may_time_out(is_cut_off) if member.timeout_at() <= read_until]
         for key in found:
             self.monitored[key].timed_out = True

@@ -2,7 +2,8 @@
 
 The *roll call* is a mesh-wide liveness check in numbered rounds (epochs), whose answers are gossiped. The recipients
 follow from the hash rings, which say who gossips with whom, and from who is offline. *Contacts* are further members
-that an isolated node has found (`isolation.py`).
+that an isolated node has found (`isolation.py`). Replies are paid from the *work budget*, a token bucket that limits
+the work that failures cause.
 """
 
 from __future__ import annotations
@@ -32,12 +33,12 @@ class Recipients:
     def __init__(
         self, mesh: str, own: NodeKey, states: MemberStates, isolation: Isolation, probes: Probes, budget: WorkBudget
     ) -> None:
-        self._budget = budget
         self.mesh = mesh
         self._own = own
         self._states = states
         self._isolation = isolation
         self._probes = probes
+        self._budget = budget
         self.members = Members()
         self.is_peer = False
         self.is_metered = False
@@ -95,15 +96,14 @@ class Recipients:
         return self.is_own_client(key) if self.is_peer else key in self._probes.monitored
 
     def is_own_client(self, key: NodeKey) -> bool:
-        """Whether this node monitors the member as its client. Unlike a search of `own_clients`, this is O(1)."""
+        """Like `key in own_clients`, but O(1): the only clients that a node monitors are its own."""
         return key in self._probes.monitored and not self.members.rings.is_peer(key)
 
     def is_stray_client(self, sender: NodeKey) -> bool:
         """Whether the sender of a heartbeat is a client that this node does not monitor. Its own peers are dead, behind
         a partition, or ignore it because its certificate has expired by their clocks."""
-        return (
-            sender in self.members and not self.members.rings.is_peer(sender) and sender not in self._probes.monitored
-        )
+        is_client = sender in self.members and not self.members.rings.is_peer(sender)
+        return is_client and sender not in self._probes.monitored
 
     def for_answers(self) -> list[NodeKey]:
         """The members with which this node exchanges the answers to epochs."""
@@ -127,7 +127,7 @@ class Recipients:
         return self._budget.try_spend(units, now, is_essential=self.members.rings.is_peer(key))
 
     def try_reserve_reply(self, key: NodeKey, now: float) -> bool:
-        """Count a reply to a member that is out of date, if its rate limit and the work budget allow one."""
+        """Whether an outdated member may be sent the history of recent epochs now. If so, the reply is counted."""
         if key not in self.members or now < self._replied_at.get(key, -REPLY_INTERVAL) + REPLY_INTERVAL:
             return False
         if not self.try_spend_on(key, Cost.HISTORY, now):

@@ -1,4 +1,8 @@
-"""Builds the messages that tell other actors which members are alive, and whether this node is isolated."""
+"""Builds the messages that tell other actors which members are alive, and whether this node is isolated.
+
+A member is *down* if its host answers but its daemon does not. Unlike a pruned member, it keeps its tunnels. The *roll
+call* is a mesh-wide liveness check in numbered rounds (epochs).
+"""
 
 from __future__ import annotations
 
@@ -38,14 +42,15 @@ class LivenessReports:
         self._epoch_at_wakeup = 0
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down: frozenset[NodeKey] = frozenset()
-        self._unseen_since_wakeup: frozenset[NodeKey] = frozenset()
+        self._unseen: frozenset[NodeKey] = frozenset()
         """The pruned members that have answered no roll call since this node last woke up from a suspend."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         self._first_contact: m.FirstContact | None = None
         self._heard_at = inf
         """When a member was last heard, or first could have been. Infinite while there is no other member."""
-        self._is_isolated: bool | None = None
-        self._peer_lag: int | None = None
+        self._is_isolated = False
+        self._reported_isolation: bool | None = None
+        self._reported_lag: int | None = None
 
     def member_heard(self, now: float) -> list[Message]:
         """Note a message from any member. Reports the first one, and the first after this node's address changes."""
@@ -66,35 +71,37 @@ class LivenessReports:
     def report_isolation(self, others: Reachability, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
         self._heard_at = inf if others is Reachability.NONE else min(self._heard_at, schedule.now)
-        ends_at = self._heard_at + SILENCE_SECONDS
-        are_silent = others is Reachability.SILENT
-        # Switching to other peers resets the timeouts, but only a message from a member ends the isolation.
-        is_isolated = bool((are_silent or self._is_isolated) and schedule.now >= ends_at)
-        if are_silent and schedule.now < ends_at:
-            schedule.wake_at(ends_at)
-        before, self._is_isolated = self._is_isolated, is_isolated
-        return [m.IsolationChanged(self._mesh, is_isolated)] if is_isolated != before else []
+        isolated_at = self._heard_at + SILENCE_SECONDS
+        if schedule.now < isolated_at:
+            self._is_isolated = False
+            if others is Reachability.SILENT:
+                schedule.wake_at(isolated_at)
+        elif others is Reachability.SILENT:
+            # This lasts until a member is heard, even if new peers, whose timeouts have just begun, seem alive.
+            self._is_isolated = True
+        before, self._reported_isolation = self._reported_isolation, self._is_isolated
+        return [m.IsolationChanged(self._mesh, self._is_isolated)] if self._is_isolated != before else []
 
     def report_peer_lag(self, peers: Iterable[MonitoredMember]) -> list[Message]:
         """Report the longest lag (processing delay) of a peer when its whole seconds change."""
         lag = min(MAX_LAG, max((measured_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
-        before, self._peer_lag = self._peer_lag, int(lag)
+        before, self._reported_lag = self._reported_lag, int(lag)
         return [m.PeerLagChanged(self._mesh, int(lag))] if int(lag) != before else []
 
     def report_liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]
     ) -> list[Message]:
         """`silent_peers`: on a client, its own peers that have timed out. `hidden`: long-dead ephemeral members."""
-        pruned = self._states.pruned
-        down = interned(self._states.down)
+        pruned, down = self._states.pruned, interned(self._states.down)
         timed_out = interned(silent_peers - pruned - down)
         if pruned != self._pruned:
-            # The host of a member whose daemon was down has answered until now.
-            new = pruned - self._pruned - self._down
-            unseen = {key for key in new if not self._roll_call.answered_after(key, self._epoch_at_wakeup)}
-            self._unseen_since_wakeup = interned(self._unseen_since_wakeup & pruned | unseen)
+            still_unseen = self._unseen & pruned
+            # A member that was down counts as seen, because its host kept answering.
+            newly_lost = pruned - self._pruned - self._down
+            newly_unseen = {key for key in newly_lost if not self._roll_call.answered_after(key, self._epoch_at_wakeup)}
+            self._unseen = interned(still_unseen | newly_unseen)
         self._pruned, self._down = pruned, down
-        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden, self._unseen_since_wakeup)]
+        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden=hidden, unseen=self._unseen)]
 
     def detection_times(self, monitored: Mapping[NodeKey, MonitoredMember], now: float) -> list[Message]:
         """For the metrics: how long each monitored member that is pruned now had been silent."""

@@ -3,13 +3,16 @@
 Each round of the roll call is an *epoch*. Its answers are a bitmap over a sorted list of member keys, in which a
 member's index is its *rank*. A hash (`tag`) identifies the list. Bitmaps are merged with OR, so answers may arrive in
 any order and over any path. The list includes members whose certificates have expired: otherwise nodes with different
-clocks would have different lists, and could not read each other's answers. `epochs.py` sends the messages.
+clocks would have different lists, and could not read each other's answers. `epochs.py` sends them, in a
+payload that is called a *refresh*.
 """
 
 from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator
+
+from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
@@ -43,7 +46,13 @@ _HEAD = struct.Struct(">QB")
 _BITMAP, _PRESENT, _ABSENT = 0, 1, 2
 """Forms of a set of ranks: a bitmap, or the ranks that are in it, or those that are not; the shortest is sent."""
 _RANK_BYTES = 3
-"""Bytes of a rank in a list of them."""
+
+
+class _Epoch(Struct):
+    seen_at: float
+    answered: int
+    exempt: int = 0
+    """A bitmap like `answered`: the members that had no time to answer, because they joined or came back later."""
 
 
 class RollCall:
@@ -59,14 +68,10 @@ class RollCall:
         """The last epoch that was checked for silent members."""
         self._member_lists: list[Ranks] = [Ranks.of(())]
         """The current list, followed by earlier ones."""
-        self._members = Ranks.of(())
+        self._expected_members = Ranks.of(())
         self._expected = 0
-        """The members on the list that have to answer, as bits by rank."""
-        self._seen_at: dict[int, float] = {}
-        self._answers: dict[int, int] = {}
-        """By epoch: the members that have answered, as bits by rank."""
-        self._exempt: dict[int, int] = {}
-        """By epoch: the members that had no time to answer, because they joined or came back later."""
+        """The same members, which have to answer, as a bitmap over the current list."""
+        self._epochs: dict[int, _Epoch] = {}
         self._newest_readable = self._newest_unreadable = -1
         """The newest epochs for which answers came that refer to a known list of members, and to an unknown one."""
         self._epoch_limit = TokenBucket(EPOCHS_PER_INTERVAL / interval, EPOCH_BURST)
@@ -75,34 +80,33 @@ class RollCall:
     def ranks(self) -> Ranks:
         return self._member_lists[0]
 
-    # Members.
-
     def set_members(self, ranks: Ranks, members: Ranks) -> None:
         """`ranks` is the list to which answers refer, `members` those on it that have to answer. A new member counts as
         having answered all earlier epochs."""
-        if ranks is self.ranks and members is self._members:
+        if ranks is self.ranks and members is self._expected_members:
             return
         if ranks is not self.ranks:
             self._switch_list(ranks)
-        joined = [members.keys[rank] for rank in members.since(self._members).added_ranks]
-        self._members = members
+        joined = [members.keys[rank] for rank in members.since(self._expected_members).added_ranks]
+        self._expected_members = members
         self._expected = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
-        new = ranks.bits(joined) if self._exempt else 0
-        self._exempt = {epoch: bits | new for epoch, bits in self._exempt.items()}
+        if self._epochs:
+            self._exempt_so_far(ranks.bits(joined))
 
     def _switch_list(self, ranks: Ranks) -> None:
         moves = ranks.since(self.ranks)
         self._member_lists = [ranks, *[known for known in self._member_lists if known is not ranks][: KEPT_LISTS - 1]]
-        self._answers = {epoch: moves.translate(bits) for epoch, bits in self._answers.items()}
-        self._exempt = {epoch: moves.translate(bits) for epoch, bits in self._exempt.items()}
+        for each in self._epochs.values():
+            each.answered, each.exempt = moves.translate(each.answered), moves.translate(each.exempt)
 
     def exempt(self, key: NodeKey) -> None:
         """Exempt a member that is back from answering the epochs so far."""
-        rank = self.ranks.rank(key)
-        if rank is not None:
-            self._exempt = {epoch: bits | 1 << rank for epoch, bits in self._exempt.items()}
+        if (rank := self.ranks.rank(key)) is not None:
+            self._exempt_so_far(1 << rank)
 
-    # Epochs.
+    def _exempt_so_far(self, bits: int) -> None:
+        for each in self._epochs.values():
+            each.exempt |= bits
 
     def try_admit(self, epoch: int, now: float) -> bool:
         """Whether to enter an epoch that another member has started. Takes a token from the rate limit."""
@@ -116,37 +120,41 @@ class RollCall:
     def enter(self, epoch: int, now: float, on_behalf_of: Iterable[NodeKey] = ()) -> None:
         """Answer a new epoch, also on behalf of other members."""
         self.epoch = epoch
-        self._seen_at[epoch] = now
-        self._answers[epoch] = self.ranks.bits((self._own, *on_behalf_of))
-        self._exempt[epoch] = 0
-        for old in [known for known in self._seen_at if known <= epoch - KEPT_EPOCHS]:
-            del self._seen_at[old], self._answers[old], self._exempt[old]
+        self._epochs[epoch] = _Epoch(seen_at=now, answered=self.ranks.bits((self._own, *on_behalf_of)))
+        self._epochs = {number: each for number, each in self._epochs.items() if number > epoch - KEPT_EPOCHS}
 
     def discount_pause(self, seconds: float) -> None:
         """This process was paused for so long. The epochs and answers of that time are still unread."""
         self._epoch_limit.grant(EPOCHS_PER_INTERVAL * seconds / self.interval, MAX_BACKLOG)
-        self._seen_at = {epoch: at + seconds for epoch, at in self._seen_at.items()}
+        for each in self._epochs.values():
+            each.seen_at += seconds
         if seconds > SILENT_EPOCHS * self.interval:
             self._checked_epoch = self.epoch
 
     def answered_after(self, key: NodeKey, epoch: int) -> bool:
         """Whether a member has answered an epoch after this one."""
         rank = self.ranks.rank(key)
-        return rank is not None and any(bits >> rank & 1 for at, bits in self._answers.items() if at > epoch)
+        answers = (each.answered for number, each in self._epochs.items() if number > epoch)
+        return rank is not None and any(bits >> rank & 1 for bits in answers)
 
     def is_silent_since(self, key: NodeKey, epoch: int) -> bool:
         """Whether a member should have answered this epoch or a later one, and has not."""
         rank = self.ranks.rank(key)
-        heard = (bits | self._exempt[at] for at, bits in self._answers.items() if at >= epoch)
-        return rank is not None and bool(self._expected >> rank & 1) and not any(bits >> rank & 1 for bits in heard)
+        return rank is not None and bool(self._missing_since(epoch) >> rank & 1)
+
+    def _missing_since(self, epoch: int) -> int:
+        missing = self._expected
+        for number, each in self._epochs.items():
+            if number >= epoch:
+                missing &= ~(each.answered | each.exempt)
+        return missing
 
     def were_answered(self, epochs: range) -> bool:
         """Whether this node has read the answers of other members to each of these epochs. The first message about an
         epoch has only early answers, so one about a later epoch must have followed."""
         others = ~self.ranks.bits((self._own,))
-        return self._newest_readable > epochs.start and all(self._answers.get(epoch, 0) & others for epoch in epochs)
-
-    # Answers.
+        have_answers = (epoch in self._epochs and self._epochs[epoch].answered & others for epoch in epochs)
+        return self._newest_readable > epochs.start and all(have_answers)
 
     def merge(self, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
         """Merge the answers in a message. Returns the new ones as (epoch, bitmap). Raises `RemoteError`."""
@@ -156,20 +164,22 @@ class RollCall:
                 self._newest_unreadable = max(self._newest_unreadable, epoch)
                 continue
             self._newest_readable = max(self._newest_readable, epoch)
-            if new := bits & ~self._answers[epoch]:
-                self._answers[epoch] |= new
+            if new := bits & ~self._epochs[epoch].answered:
+                self._epochs[epoch].answered |= new
                 new_answers.append((epoch, new))
         return new_answers
 
     def is_incomplete(self, epoch: int, tag: bytes, items: Iterable[bytes]) -> bool:
-        """Whether a message lacks this node's answer to `epoch`, or any answer that this node knows for that epoch or
-        the previous one. Raises `RemoteError`."""
-        known = listed = own = 0
-        for at, bits in self._decode(tag, items):
-            if epoch - 1 <= at <= epoch and bits is not None:
-                known, listed = known | self._answers[at], listed | bits
-                own = bits & self.ranks.bits((self._own,)) if at == epoch else own
-        return not own or bool(known & ~listed)
+        """Whether a message lacks this node's answer to `epoch`, or omits a member that is known to have answered.
+        Of that epoch and the previous one, either answer is enough. Raises `RemoteError`."""
+        known = listed = listed_for_epoch = 0
+        for number, bits in self._decode(tag, items):
+            if bits is not None and number in (epoch - 1, epoch):
+                known |= self._epochs[number].answered
+                listed |= bits
+                if number == epoch:
+                    listed_for_epoch = bits
+        return not listed_for_epoch & self.ranks.bits((self._own,)) or bool(known & ~listed)
 
     def _decode(self, tag: bytes, items: Iterable[bytes]) -> Iterator[tuple[int, int | None]]:
         """The answers to the remembered epochs, as bits by rank. They are None if their list is unknown."""
@@ -178,7 +188,7 @@ class RollCall:
             if len(item) < _HEAD.size:
                 raise RemoteError("malformed", "the answers have no epoch")
             epoch, form = _HEAD.unpack_from(item)
-            if epoch not in self._answers:
+            if epoch not in self._epochs:
                 continue
             if ranks is None:
                 yield epoch, None
@@ -188,10 +198,10 @@ class RollCall:
 
     def add_answer(self, sender: NodeKey, epoch: int) -> list[tuple[int, int]]:
         """Count a member as having answered the epoch that it is in, whatever its list. Returns the same as `merge`."""
-        rank = self.ranks.rank(sender)
-        if rank is None or epoch not in self._answers or self._answers[epoch] >> rank & 1:
+        rank, known = self.ranks.rank(sender), self._epochs.get(epoch)
+        if rank is None or known is None or known.answered >> rank & 1:
             return []
-        self._answers[epoch] |= 1 << rank
+        known.answered |= 1 << rank
         return [(epoch, 1 << rank)]
 
     def keys(self, bits: int) -> list[NodeKey]:
@@ -200,10 +210,9 @@ class RollCall:
 
     def message(self, epochs: Iterable[int]) -> bytes:
         """The payload with the answers to these epochs."""
-        chosen = sorted(epoch for epoch in epochs if epoch in self._answers)
-        items = [_EPOCH.pack(self.epoch) + self.ranks.tag]
-        items += [self._pack_answers(epoch) for epoch in chosen]
-        return pack(PayloadKind.REFRESH, items)
+        chosen = sorted(epoch for epoch in epochs if epoch in self._epochs)
+        answers = [_pack_answers(epoch, self._epochs[epoch].answered, self.ranks) for epoch in chosen]
+        return pack(PayloadKind.REFRESH, [_EPOCH.pack(self.epoch) + self.ranks.tag, *answers])
 
     def request(self) -> bytes:
         """The payload that asks for answers: it contains none."""
@@ -211,64 +220,49 @@ class RollCall:
 
     def missing_twice(self) -> int:
         """The members that have answered neither the newest epoch nor the one before it, as bits by rank."""
-        before = self.epoch - 1
-        if before not in self._answers:
+        if (before := self._epochs.get(self.epoch - 1)) is None:
             return 0
-        return self._expected & ~(self._answers[before] | self._exempt[before] | self._answers[self.epoch])
+        return self._expected & ~(before.answered | before.exempt | self._epochs[self.epoch].answered)
 
     def history(self) -> bytes:
         """The payload with all answers that are remembered."""
-        return self.message(self._answers)
-
-    def _pack_answers(self, epoch: int) -> bytes:
-        """The answers to an epoch, in the shortest of the three forms."""
-        bits, ranks = self._answers[epoch], self.ranks
-        count = bits.bit_count()
-        if count * _RANK_BYTES < ranks.size:
-            return _HEAD.pack(epoch, _PRESENT) + _pack_ranks(bits)
-        if (len(ranks) - count) * _RANK_BYTES < ranks.size:
-            return _HEAD.pack(epoch, _ABSENT) + _pack_ranks(~bits & ranks.everybody)
-        return _HEAD.pack(epoch, _BITMAP) + bits.to_bytes(ranks.size, "little")
-
-    # Finding silent members.
+        return self.message(self._epochs)
 
     def answers_due_at(self) -> float:
         """When the time for answers to the newest epoch is over."""
-        return self._seen_at[self.epoch] + self.grace
+        return self._epochs[self.epoch].seen_at + self.grace
 
     def next_check_at(self) -> float | None:
         """When the time for answers is over for the oldest epoch that has not been checked."""
         if self._checked_epoch == self.epoch:
             return None
-        return min(at for epoch, at in self._seen_at.items() if epoch > self._checked_epoch) + self.grace
+        return min(each.seen_at for epoch, each in self._epochs.items() if epoch > self._checked_epoch) + self.grace
 
     def take_epoch_to_check(self, now: float) -> int:
         """At `next_check_at` or later: the newest epoch whose time for answers is over."""
-        self._checked_epoch = max(epoch for epoch, at in self._seen_at.items() if now >= at + self.grace)
+        self._checked_epoch = max(epoch for epoch, each in self._epochs.items() if now >= each.seen_at + self.grace)
         return self._checked_epoch
 
     def silent(self, epoch: int) -> list[NodeKey]:
         """The members that have answered neither this epoch, nor the two before it, nor a later one. Empty unless
         this node saw all three as they began."""
         oldest = epoch - SILENT_EPOCHS + 1
-        if any(at not in self._seen_at for at in range(oldest, epoch + 1)) or not self._were_spaced_out(oldest, epoch):
+        if any(at not in self._epochs for at in range(oldest, epoch + 1)) or not self._were_spaced_out(oldest, epoch):
             return []
-        answered = 0
-        for at, bits in self._answers.items():
-            if at >= oldest:
-                answered |= bits | self._exempt[at]
-        if self._newest_unreadable >= oldest and self._has_outdated_list(answered & self._expected):
+        missing = self._missing_since(oldest)
+        if self._newest_unreadable >= oldest and self._has_outdated_list(answered=self._expected & ~missing):
             return []
-        return [key for key in self.keys(self._expected & ~answered) if key != self._own]
+        return [key for key in self.keys(missing) if key != self._own]
 
     def _has_outdated_list(self, answered: int) -> bool:
         """Whether the newest answers, or those of most members, refer to a list that this node does not know."""
-        return self._newest_readable < self._newest_unreadable or 2 * answered.bit_count() < len(self._members)
+        is_minority = 2 * answered.bit_count() < len(self._expected_members)
+        return self._newest_readable < self._newest_unreadable or is_minority
 
     def _were_spaced_out(self, oldest: int, newest: int) -> bool:
         """Whether at least half the usual time lay between the epochs. A node that returns sees several at once,
         and a malicious member may start them so fast that nobody can answer."""
-        return self._seen_at[newest] - self._seen_at[oldest] >= (newest - oldest) * self.interval / 2
+        return self._epochs[newest].seen_at - self._epochs[oldest].seen_at >= (newest - oldest) * self.interval / 2
 
 
 def read(items: list[bytes]) -> tuple[int, bytes, list[bytes]]:
@@ -295,16 +289,24 @@ def ranks_in(bits: int) -> list[int]:
     return found
 
 
+def _pack_answers(epoch: int, bits: int, ranks: Ranks) -> bytes:
+    count = bits.bit_count()
+    if count * _RANK_BYTES < ranks.size:
+        return _HEAD.pack(epoch, _PRESENT) + _pack_ranks(bits)
+    if (len(ranks) - count) * _RANK_BYTES < ranks.size:
+        return _HEAD.pack(epoch, _ABSENT) + _pack_ranks(~bits & ranks.everybody)
+    return _HEAD.pack(epoch, _BITMAP) + bits.to_bytes(ranks.size, "little")
+
+
 def _pack_ranks(bits: int) -> bytes:
     return b"".join(rank.to_bytes(_RANK_BYTES, "big") for rank in ranks_in(bits))
 
 
 def _unpack_ranks(body: bytes, form: int, ranks: Ranks) -> int:
-    everybody = ranks.everybody
     if form == _BITMAP:
         if len(body) != ranks.size:
             raise RemoteError("malformed", "the bitmap has the wrong size")
-        return int.from_bytes(body, "little") & everybody
+        return int.from_bytes(body, "little") & ranks.everybody
     if form not in (_PRESENT, _ABSENT) or len(body) % _RANK_BYTES or len(body) > ranks.size + _RANK_BYTES:
         raise RemoteError("malformed", "the answers have an unknown form")
     bits = 0
@@ -313,4 +315,4 @@ def _unpack_ranks(body: bytes, form: int, ranks: Ranks) -> int:
         if rank >= len(ranks):
             raise RemoteError("malformed", "the answer is from a node that is not in the list")
         bits |= 1 << rank
-    return (bits if form == _PRESENT else ~bits) & everybody
+    return (bits if form == _PRESENT else ~bits) & ranks.everybody

@@ -104,8 +104,8 @@ def test_a_merge_that_is_not_commutative_is_found(monkeypatch: pytest.MonkeyPatc
         if tag == self.ranks.tag:
             for item in received:
                 epoch, form = _HEAD.unpack_from(item)
-                if epoch in self._answers:
-                    self._answers[epoch] = _unpack_ranks(item[_HEAD.size :], form, self.ranks)
+                if epoch in self._epochs:
+                    self._epochs[epoch].answered = _unpack_ranks(item[_HEAD.size :], form, self.ranks)
         return news
 
     monkeypatch.setattr(RollCall, "merge", wrong)
