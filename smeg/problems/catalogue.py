@@ -25,7 +25,8 @@ BY_SUBJECT = {
 }
 KINDS = {kind.code: kind for kinds in BY_SUBJECT.values() for kind in kinds}
 _RANKS = {code: rank for rank, code in enumerate(KINDS)}
-_UNDECLARED = ProblemKind("", Severity.PROBLEM, "An error in the routine work of the daemon can have any code.", "")
+_UNDECLARED = ProblemKind(code="", severity=Severity.PROBLEM, meaning="", default_remedy="")
+"""The kind of all other codes. An error in the routine work of the daemon can have any code."""
 
 
 def is_problem(code: str) -> bool:
@@ -41,7 +42,8 @@ def is_explained(kind: ProblemKind, found: Iterable[Problem]) -> bool:
 def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Problem]]:
     """Split `found` into problems and notes, with causes first, and without consequences and duplicates.
 
-    A cause inherits the severity of the consequences that it suppresses.
+    A cause inherits the severity of the consequences that it suppresses. A mere `Severity.EXPLANATION` that inherits
+    none is left out.
     """
     in_order = sorted(found, key=lambda problem: _RANKS.get(problem.code, -1))
     kinds = {problem: KINDS.get(problem.code, _UNDECLARED) for problem in in_order}

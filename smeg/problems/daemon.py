@@ -36,6 +36,7 @@ DOCUMENTS_LOST = ProblemKind(
     "Or continue without them: `sudo smeg-cli accept-loss {mesh}`; lost rules then deny nothing, so first run "
     "`smeg-cli rules apply` if the mesh had any",
 )
+"""Documents are the signed state that members replicate, such as access rules and cancellations of invite tokens."""
 MESH_DAMAGED = ProblemKind(
     "mesh-damaged",
     Severity.PROBLEM,
@@ -43,6 +44,7 @@ MESH_DAMAGED = ProblemKind(
     "restore mesh.json and the name, or join again; its keys are still there",
     restart="restart smeg-node, which then sets the damaged folder aside",
 )
+"""The hint follows a message that the folder was renamed, so "the name" is the folder's former name."""
 MESH_FORMAT_TOO_NEW = ProblemKind(
     "mesh-newer",
     Severity.PROBLEM,

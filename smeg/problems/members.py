@@ -125,6 +125,7 @@ TOO_MANY_DEVICES = ProblemKind(
     "The node is the spare peer of more devices than it can serve.",
     "add some of them again with another spare",
 )
+"""A device's spare peer is its backup peer."""
 RULES_CONFLICT = ProblemKind(
     "rules-conflict",
     Severity.PROBLEM,

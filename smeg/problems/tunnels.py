@@ -1,5 +1,8 @@
 """Declares the `status` problems of reaching other members. Each has a code, a severity, a meaning and a default hint.
-Keyword arguments are alternative hints, which the reporting code selects by name."""
+
+`explains` lists the consequences of a problem, which `status` hides while it lasts. It is spelled out before `**` even
+if empty, for the type checker. Other keyword arguments are alternative hints, which the reporting code selects by name.
+"""
 
 from __future__ import annotations
 
@@ -120,6 +123,7 @@ MEMBERS_OFFLINE = ProblemKind(
     daemon="start smeg-node on {names} with `smeg-cli up`",
     quarantine="evict the members that you did not invite",
 )
+"""A node is quarantined, and so is shut out, if more nodes have used its invite than the invite allows."""
 MEMBER_UNREACHABLE = ProblemKind(
     "not-reached",
     Severity.NOTE,

@@ -113,23 +113,32 @@ class SharedPort:
     def receive(self, now: float) -> bool:
         """Handle the packets that have arrived. Returns whether this host's own tunnels need a poll, because a
         handshake or the reply to a probe was among them."""
-        port = self._port
-        if port is None:
+        if self._port is None:
             return False
-        addresses = port.local_addresses
-        answered_before, changes_before = len(self._probes.answered), (self._table.flow_changes, addresses.changes)
+        addresses = self._port.local_addresses
+        answered_before = len(self._probes.answered)
+        changes_before = self._table.flow_changes, addresses.changes
+        may_have_own_handshake = self._dispatch_packets(self._port, now)
+        if (self._table.flow_changes, addresses.changes) != changes_before:
+            self._offload_at = min(self._offload_at, now)
+        addresses.trim(self._table.knows)
+        return may_have_own_handshake or len(self._probes.answered) > answered_before
+
+    def _dispatch_packets(self, port: WireGuardPort, now: float) -> bool:
+        """Answer probes, and forward WireGuard packets. Returns whether any handshake packet was not forwarded."""
         responses: list[tuple[bytes, Endpoint]] = []
-        has_handshake = False
+        has_unforwarded_handshake = False
         for source, packet in _newest_initiations_first(list(port.received())):
-            if packet[:4] not in (DATA, INITIATION, RESPONSE, COOKIE):
+            kind = packet[:4]
+            if kind not in (DATA, INITIATION, RESPONSE, COOKIE):
                 if (answer := self._probes.receive(packet, source)) is not None:
                     _send_from_candidates(port, answer, source)
             elif (endpoint := self._route(port, source, packet, now)) is None:
-                has_handshake |= packet[:4] != DATA
-            elif packet[:4] == RESPONSE:
+                has_unforwarded_handshake |= kind != DATA
+            elif kind == RESPONSE:
                 responses.append((packet, endpoint))
-            elif packet[:4] == DATA:
-                port.send(packet, endpoint, addresses.latest(endpoint))
+            elif kind == DATA:
+                port.send(packet, endpoint, port.local_addresses.latest(endpoint))
             else:
                 _send_from_candidates(port, packet, endpoint)
         if responses:
@@ -137,12 +146,10 @@ class SharedPort:
             self._update_filter(port, now)
         for packet, endpoint in responses:
             _send_from_candidates(port, packet, endpoint)
-        if (self._table.flow_changes, addresses.changes) != changes_before:
-            self._offload_at = min(self._offload_at, now)
-        addresses.trim(self._table.knows)
-        return has_handshake or len(self._probes.answered) > answered_before
+        return has_unforwarded_handshake
 
     def _route(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
+        """Where to forward a packet. None if it is not to be relayed, be it for this host's WireGuard or invalid."""
         kind = packet[:4]
         if kind == INITIATION and packet[4:8] in self._awaited_initiations:
             self.arrived_initiations.add(packet[4:8])
@@ -179,8 +186,9 @@ class SharedPort:
             self._offload_at = self._table.next_offload(schedule.now)
             self._offload(self._port, schedule.now)
 
-    def _offload(self, port: WireGuardPort, now: float) -> None:
-        flows = frozenset(replace(each, local=port.local_addresses.latest(each.to)) for each in self._table.flows(now))
+    def _offload(self, port: WireGuardPort, due_by: float) -> None:
+        sessions = self._table.flows(due_by)
+        flows = frozenset(replace(flow, local=port.local_addresses.latest(flow.to)) for flow in sessions)
         if flows != self._flows:
             self._flows, self._offloaded_at = flows, self._clock()
             port.offload(flows)
@@ -211,18 +219,17 @@ class SharedPort:
         """Close the port, and remove the offloaded flows from the kernel."""
         if self._port is not None:
             self._port.flush_flows()
-        self._close_port()
+            self._close_port(self._port)
 
     def close(self) -> None:
-        """Close the port. The kernel goes on forwarding the packets of all sessions."""
+        """Close the port. All sessions are offloaded first, due or not, so the kernel goes on forwarding them."""
         if self._port is not None:
-            self._offload(self._port, now=inf)
-        self._close_port()
+            self._offload(self._port, due_by=inf)
+            self._close_port(self._port)
 
-    def _close_port(self) -> None:
-        if self._port is not None:
-            self._set_descriptors(())
-            self._port.close()
+    def _close_port(self, port: WireGuardPort) -> None:
+        self._set_descriptors(())
+        port.close()
         self._port = None
 
 

@@ -1,8 +1,8 @@
 """Routes the packets of WireGuard tunnels between other members by their headers, without being able to read them.
 
 A handshake initiation identifies its receiver by `mac1`, which is keyed with the receiver's public key. All other
-packets carry a receiver index from the handshake. So a relay needs no session keys and no
-signalling. It learns the endpoints of its *neighbours*, the members that it reaches directly, from its own tunnels.
+packets carry a receiver index from the handshake. So a relay needs no session keys and no signalling. It learns the
+endpoints of its *neighbours*, the members that it reaches directly, from its own tunnels.
 
 A receiver index counts only between the two ends whose handshake this relay has forwarded in both directions. It leads
 to a member, not to an endpoint, because endpoints change.
@@ -100,8 +100,8 @@ class _Session(Struct):
     ends: frozenset[bytes]
     """The two members whose session it is."""
     until: float
-    offload_at: float = -inf
-    """When the kernel takes over the forwarding. `inf` until `OFFLOAD_PACKETS` have passed."""
+    offload_at: float
+    """From when the kernel forwards them: `inf` until `OFFLOAD_PACKETS` have passed, `-inf` if it did at the start."""
     packets: int = 0
 
 
@@ -137,23 +137,26 @@ class RelayTable:
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
         relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
-        gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}
-        former = self._former_neighbours.items()
-        recent = {key: (address, until) for key, (address, until) in former if key in relayed and now < until}
-        self._former_neighbours = recent | {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
-        self._direct = {
-            key: tunnel.endpoint
-            for key, tunnel in tunnels.items()
-            if tunnel.endpoint is not None and key not in relayed
-        }
+        self._update_former_neighbours(tunnels, relayed, now)
+        known = ((key, tunnel.endpoint) for key, tunnel in tunnels.items() if tunnel.endpoint is not None)
+        self._direct = {key: endpoint for key, endpoint in known if key not in relayed}
         self._endpoints = {key: address for key, (address, _) in self._former_neighbours.items()} | self._direct
         self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()}
+        self._update_next_hops(tunnels, relayed)
+
+    def _update_former_neighbours(self, peers: Collection[bytes], relayed: Collection[bytes], now: float) -> None:
+        former = self._former_neighbours.items()
+        self._former_neighbours = {key: (at, until) for key, (at, until) in former if key in relayed and now < until}
+        for key, endpoint in self._direct.items():
+            if key in relayed and key in peers:
+                self._former_neighbours[key] = endpoint, now + FORMER_RELAY_GRACE
+
+    def _update_next_hops(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes]) -> None:
         self._next_hops = {key: key for key in self._direct}
         for key in relayed:
             endpoint = tunnels[key].endpoint if key in tunnels else None
-            neighbour = self._neighbours.get(endpoint) if endpoint is not None else None
-            if neighbour is not None:
-                self._next_hops[key] = neighbour
+            if endpoint is not None and endpoint in self._neighbours:
+                self._next_hops[key] = self._neighbours[endpoint]
         new = {key: mac_key(key) for key in self._next_hops if key not in self._mac1_keys}
         self._mac1_keys = new | {key: mac for key, mac in self._mac1_keys.items() if key in self._next_hops}
 
@@ -266,18 +269,20 @@ class RelayTable:
         # The neighbour may be another relay. Only the response shows which member has started the handshake.
         ends = frozenset({initiation.member, self._find_receiver(packet) or initiation.neighbour})
         is_renewal = any(each.ends == ends and each.offload_at <= now for each in self._sessions.values())
-        until, offload_at = now + RELAYED_SESSION_LIFETIME, now + (RENEWAL_OFFLOAD_AFTER if is_renewal else inf)
+        until = now + RELAYED_SESSION_LIFETIME
+        offload_at = now + RENEWAL_OFFLOAD_AFTER if is_renewal else inf
         self._sessions[request] = _Session(initiation.neighbour, ends, until, offload_at)
         self._sessions[initiation.neighbour, index] = _Session(sender, ends, until, offload_at)
         return self._endpoints.get(initiation.neighbour)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:
         """Adopt the sessions that the previous daemon has offloaded to the kernel."""
+        until = now + RELAYED_SESSION_LIFETIME
         for flow in flows:
-            sender, to = (self._neighbours.get(endpoint) for endpoint in (flow.source, flow.to))
+            sender, to = self._neighbours.get(flow.source), self._neighbours.get(flow.to)
             if sender is not None and to is not None:
                 index = flow.session.to_bytes(4, "little")
-                self._sessions[sender, index] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
+                self._sessions[sender, index] = _Session(to, frozenset({sender, to}), until, offload_at=-inf)
 
     def expire(self, now: float) -> None:
         """Forget the sessions and initiations whose time is over."""
@@ -298,7 +303,6 @@ class RelayTable:
                 session.until = min(session.until, at)
 
     def receiver_indexes(self) -> frozenset[int]:
-        """The receiver indexes of all sessions."""
         return frozenset(int.from_bytes(index, "little") for _, index in self._sessions)
 
     def next_offload(self, now: float) -> float:

@@ -22,22 +22,15 @@ def ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) 
 
 
 def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
-    """The pairs (a mesh that this node does not bridge, a mesh that it bridges) that other nodes connect. This node
-    cannot tell their packets apart when both pass through it."""
-    joined = [mesh for mesh in meshes if mesh.position is not None]
+    """The pairs of own meshes (A, B) that other nodes connect, where this node bridges B but not A. This node cannot
+    tell the packets of A and B apart when both pass through it."""
+    joined = [mesh for mesh in meshes if mesh.is_routing]
     unbridged = {mesh.id for mesh in joined if not mesh.policy.bridge}
     bridged = [mesh for mesh in joined if mesh.policy.bridge]
-    if not unbridged or len(bridged) < 2:
+    forwards_between_meshes = len(bridged) > 1
+    if not unbridged or not forwards_between_meshes:
         return frozenset()
-    return frozenset(
-        (hop.mesh, mesh.id)
-        for mesh in bridged
-        for advertisements in mesh.received.valid().values()
-        for advertisement in advertisements.values()
-        for route in advertisement.routes
-        for hop in route.hops
-        if hop.mesh in unbridged
-    )
+    return frozenset((crossed, mesh.id) for mesh in bridged for crossed in unbridged & mesh.received.crossed_meshes())
 
 
 def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str, RoutedMesh]) -> Advertisement:
@@ -60,6 +53,7 @@ def hop_proofs(
             if node == own:
                 proofs[mesh, node] = meshes[mesh].own_certificates
             elif (mesh, node) not in proofs:
+                # The last hop is this node's own, so a route with another node's hop has at least two.
                 *_, advertiser, own_hop = route.hops
                 proofs[mesh, node] = meshes[own_hop.mesh].received.certificates(advertiser.node, mesh, node)
     return proofs
@@ -70,8 +64,10 @@ def own_chain(own: NodeKey, policy: RoutePolicy, meshes: Mapping[str, RoutedMesh
     if not policy.is_chained_exit:
         return ExitChain()
     if not policy.general.exit:
-        return ExitChain(is_open=True)
-    next_exit = max((mesh.received.configured_exit_id for mesh in meshes.values()), default="") or policy.general.exit
+        return ExitChain(is_open=True)  # No exit node is named, so the chain may continue at any.
+    # The configuration may give a name. If that means different nodes in different meshes, the highest id counts.
+    resolved_ids = [mesh.received.configured_exit_id for mesh in meshes.values() if mesh.received.configured_exit_id]
+    next_exit = max(resolved_ids, default=policy.general.exit)
     chains = (each for mesh in sorted(meshes) for each in meshes[mesh].received.chains.items())
     upstream_chain = next((chain for key, chain in chains if node_id(key) == next_exit), ExitChain())
     return chain_through(node_id(own), next_exit, upstream_chain)

@@ -31,19 +31,15 @@ class Selection(Struct, frozen=True):
 def select_advertisements(
     into: str, advertisements: Mapping[IPv6Network, Advertisement], foreign_proofs: Certificates, max_annexes: int
 ) -> Selection:
-    """Select the advertisements for the mesh `into` that fit into `max_annexes` annexes. Each advertisement and each
-    certificate takes one annex."""
+    """Select the advertisements for the mesh `into` that fit into `max_annexes` annexes, the signed documents that
+    a node publishes. Each advertisement takes one, and so does each certificate in `foreign_proofs` that it needs."""
     selected: dict[IPv6Network, Advertisement] = {}
     proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
     certificates: set[bytes] = set()
     shortest_first = sorted(advertisements.values(), key=lambda each: (each.length, each.prefix))
     for advertisement in _round_robin(shortest_first, depth=1):
-        needed = {
-            membership: foreign_proofs[membership]
-            for route in advertisement.routes
-            for membership in memberships(route, into)
-            if membership in foreign_proofs
-        }
+        hops = (membership for route in advertisement.routes for membership in memberships(route, into))
+        needed = {membership: foreign_proofs[membership] for membership in hops if membership in foreign_proofs}
         new_certificates = set(chain.from_iterable(needed.values())) - certificates
         if len(selected) + len(certificates) + len(new_certificates) < max_annexes:
             selected[advertisement.prefix] = advertisement

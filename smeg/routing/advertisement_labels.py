@@ -1,4 +1,5 @@
-"""Encodes route advertisements as annexes: one for each prefix, and one for each certificate that proves a hop.
+"""Encodes route advertisements as annexes, the signed and labelled documents that a node publishes. There is one for
+each prefix, and one for each certificate that proves a hop.
 
 The bridges on the routes have most of their issuers in common, so each certificate has its own annex, and is published
 only once. This module checks only the syntax; `member_advertisements.py` verifies the signatures.
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network
+from itertools import chain
 
 from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
@@ -26,7 +28,7 @@ from smeg.model.routes.advertised_routes import (
 from smeg.prefixes import read_prefix
 
 _ADVERTISEMENT_LABEL_PREFIX = "offer:"
-_CERTIFICATE_LABEL_PREFIX = "paper:"
+_CERTIFICATE_LABEL_PREFIX = "paper:"  # The spelling of both labels is part of the protocol.
 _HASH_BYTES = 16
 """Bytes of a certificate's hash in its label. The label only has to differ from the other labels of the same node."""
 
@@ -37,24 +39,21 @@ def annex_bodies(
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]],
     identity: Secret,
 ) -> dict[str, bytes]:
-    """This node's annexes in a mesh, by label: its signed advertisements, and the certificates for their hops."""
-    proofs = {
-        _CERTIFICATE_LABEL_PREFIX + base32(document_hash(raw)[:_HASH_BYTES]): raw
-        for certificates in foreign_proofs.values()
-        for raw in certificates
-    }
+    """This node's annexes in a mesh, by label: its signed advertisements, and the certificates for their hops.
+    `foreign_proofs` maps a mesh id and a bridge to the certificates that show the bridge to be a member there."""
+    needed = chain.from_iterable(foreign_proofs.values())
+    by_label = {_CERTIFICATE_LABEL_PREFIX + base32(document_hash(raw)[:_HASH_BYTES]): raw for raw in needed}
     # Certificates come first. The annexes are written and sent in this order, and an advertisement without its
     # certificates does not count.
-    found = dict(sorted(proofs.items()))
+    found = dict(sorted(by_label.items()))
     for prefix, advertisement in sorted(advertisements.items()):
-        found[f"{_ADVERTISEMENT_LABEL_PREFIX}{prefix}"] = _pack_within_limit(
-            [sign_route(route, prefix, mesh, identity) for route in advertisement.routes]
-        )
+        signed = [sign_route(route, prefix, mesh, identity) for route in advertisement.routes]
+        found[f"{_ADVERTISEMENT_LABEL_PREFIX}{prefix}"] = _pack_within_limit(signed)
     return found
 
 
 def _pack_within_limit(routes: list[AdvertisedRoute]) -> bytes:
-    """Pack as many routes as fit into one annex. Those whose mask covers the most of the prefix come first."""
+    """Pack as many routes as fit into one annex. A `mask` has a bit per slice of the prefix; the fullest come first."""
     kept: list[AdvertisedRoute] = []
     for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
         if len(pack_routes([*kept, route])) <= MAX_ROUTE_BYTES:
@@ -78,12 +77,8 @@ def certificates(annexes: Mapping[str, Annex]) -> list[bytes]:
 
 def advertised(annexes: Mapping[str, Annex]) -> dict[IPv6Network, Annex]:
     """The annexes of a member that advertise a prefix, by prefix. Other labels are ignored."""
-    found: dict[IPv6Network, Annex] = {}
-    for label, annex in annexes.items():
-        prefix = advertised_prefix(label)
-        if prefix is not None and annex.body:
-            found[prefix] = annex
-    return found
+    prefixes = ((advertised_prefix(label), annex) for label, annex in annexes.items() if annex.body)
+    return {prefix: annex for prefix, annex in prefixes if prefix is not None}
 
 
 def advertised_prefix(label: str) -> IPv6Network | None:

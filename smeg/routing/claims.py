@@ -1,12 +1,13 @@
 """Resolves conflicts over *claims*: the host number of this node's IPv4 address, and its mapped subnets (1:1 NAT).
 
-If a competitor has published the same claim, the newer claim yields (`smeg/model/addressing/seniority.py`). The
-*holder* is the node to which the other members route. The first row that applies decides:
+If a competitor has the same claim in its annexes, the signed documents that a node publishes, the newer claim yields
+(`smeg/model/addressing/seniority.py`). The *holder* is the node to which the other members route. The first row that
+applies decides:
 
 | If | This node |
 |---|---|
 | its claim is tentative: just made, or made before it had all documents of the mesh | yields |
-| a competitor publishes a greater age for the claim | yields |
+| a competitor publishes a greater age for the claim, or the same age and has a lower key | yields |
 | it is the holder | keeps the claim |
 | the holder is of release 1.2, which never yields to a higher key | yields |
 | another competitor is the holder, which happens only while a node runs release 1.2 | yields after `YIELD_TIMEOUT` |
@@ -43,6 +44,13 @@ class _Claim(Struct):
     configured_at: int = 0
     """When the user configured the claim, in seconds since 1970; 0 if the node chose it automatically."""
 
+    def refresh_published_age(self, age: int, competitor_age: int) -> None:
+        # A competitor that was offline has kept counting, while this node's published age stood still.
+        is_overtaken = self.published_age <= competitor_age
+        is_really_older = age > competitor_age + MARGIN
+        if not self.published_age or (is_overtaken and is_really_older):
+            self.published_age = age
+
 
 class Conflict(Struct, frozen=True):
     claim: str
@@ -65,14 +73,18 @@ class OwnClaims:
     def inherit(self, claim: str, members: Members, own: Mapping[str, Annex], wall: int, now: float) -> None:
         """Record a claim from this node's published annexes (`own`), unless it is known. An automatic claim is as
         old as the membership, by this host's clock. That age is known only for a node that joined with an invite."""
-        if claim not in self._claims:
-            certified = members[self._own].certified
-            age = wall - certified.serial if certified.invite is not None else 0
-            began = seniority.held_for(own, seniority.start_time_key(claim))
-            if 0 < began <= wall:
-                age = max(wall - began, 1)
-            assumed_age = max(age, TENTATIVE_SECONDS) if age > 0 else UNKNOWN_AGE
-            self._claims[claim] = _Claim(now - assumed_age, configured_at=began)
+        if claim in self._claims:
+            return
+        certificate = members[self._own].certified
+        joined_at = certificate.serial  # The serial number is normally the Unix time of the join.
+        configured_at = seniority.held_for(own, seniority.start_time_key(claim))  # Under this key it is a Unix time.
+        if 0 < configured_at <= wall:
+            age = wall - configured_at
+        elif certificate.invite is not None and joined_at < wall:
+            age = wall - joined_at
+        else:
+            age = UNKNOWN_AGE
+        self._claims[claim] = _Claim(since=now - max(age, TENTATIVE_SECONDS), configured_at=configured_at)
 
     def set_claims(self, claims: Collection[str], is_synced: bool, now: float) -> None:
         """Replace the set of current claims. `is_synced`: whether this node has all documents of the mesh."""
@@ -95,21 +107,18 @@ class OwnClaims:
             return True
         if state.since is None or self.is_tentative(conflict.claim, now):
             return False
-        age = int(now - state.since)
-        # Ranks are (-age, key), so the oldest claim wins, and then the lowest key.
-        best_rank = min((-seniority.held_for(annexes[key], conflict.claim), key) for key in conflict.competitors)
-        competitor_age = -best_rank[0]
-        # A competitor that was offline has kept counting, while this node's published age stood still.
-        if not state.published_age or state.published_age <= competitor_age < age - MARGIN:
-            state.published_age = age
-        if best_rank < (-state.published_age, self._own):
+        ages = {key: seniority.held_for(annexes[key], conflict.claim) for key in conflict.competitors}
+        senior = max(sorted(ages), key=ages.__getitem__)  # Of equally old ones, that with the lowest key.
+        state.refresh_published_age(int(now - state.since), ages[senior])
+        if ages[senior] > state.published_age or (ages[senior] == state.published_age and senior < self._own):
             return False
         if conflict.holder is None:
             state.outranked_since = None
             return True
         if state.outranked_since is None:
             state.outranked_since = now
-        return not seniority.ignores_seniority(members[conflict.holder]) and now < state.outranked_since + YIELD_TIMEOUT
+        holder_may_yield = not seniority.ignores_seniority(members[conflict.holder])
+        return holder_may_yield and now < state.outranked_since + YIELD_TIMEOUT
 
     def published_values(self) -> dict[str, int]:
         """The values to publish: the age of each contested claim, and the start of each configured claim."""

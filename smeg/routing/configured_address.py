@@ -30,8 +30,8 @@ class ConfiguredAddress:
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
         self.address: IPv4Address | None = None
-        self.nodes = m.MembersChanged(mesh, Members())
-        """All known nodes, to name the address's current holder, which need not be a member."""
+        self.membership = m.MembersChanged(mesh, Members())
+        """The latest report of all known nodes, to name the address's current holder, which need not be a member."""
         self.retry_at = 0.0
 
     @property
@@ -47,19 +47,23 @@ class ConfiguredAddress:
 
     def problem(self, actual: int, facts: MeshFacts) -> Problem | None:
         """Why this node lacks the configured address, if it does. `actual` is its actual host number, or 0."""
-        if self.address is None or 0 < actual == self.number:
+        if self.address is None:
             return None
         if not self.number:
             return problems.address_out_of_range(self.address, facts.network)
+        if actual == self.number:
+            return None
         if not actual and not facts.has_ipv4_for_all:
             return problems.address_unused(facts.network[self.number])
         if not (others := facts.numbers.publishers.get(self.number, frozenset()) - {self._own}):
             return None
-        holder = min(others, key=lambda node: (node not in facts.numbers.kept, node))
+        conflict_winners = facts.numbers.kept
+        holder = min([node for node in others if node in conflict_winners] or others)
         return problems.address_taken(facts.network[self.number], *self._name_and_state(holder))
 
     def _name_and_state(self, node: NodeKey) -> tuple[str, str]:
-        nodes = self.nodes
+        """The name of a node, and why it is not listed as a member. The latter is empty if it is listed."""
+        nodes = self.membership
         for state, known in (("", nodes.members), ("offline", nodes.with_hidden), ("quarantined", nodes.quarantined)):
             if node in known:
                 return known[node].record.name, state

@@ -2,8 +2,8 @@
 
 `handle` stores the latest inputs of each mesh in its `RoutedMesh`. Then `act` takes these steps:
 
-1. `_update_mesh` verifies the advertisements in the members' annexes, and passes the valid ones to the
-   `PathVector`. A dead member's advertisements are dropped, so the failure of a bridge acts as a withdrawal.
+1. `_update_mesh` verifies the advertisements in the members' annexes (their signed documents), and passes the valid
+   ones to the `PathVector`. Those of a dead member are dropped, so the failure of a bridge acts as a withdrawal.
 2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops.
 3. `_update_offers` withholds this node's *offers* (its subnets and exit node service) that do not work.
 4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
@@ -78,24 +78,20 @@ class RoutingTable(Scheduled):
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.FactsChanged():
-                self._set_documents(self._mark_changed(message.mesh), message, now)
+                self._set_documents(self._mesh_to_update(message.mesh), message, now)
             case m.LivenessChanged():
-                routed = self._mark_changed(message.mesh)
-                routed.unusable.set_liveness(message)
-                routed.received.set_pruned(routed.unusable.keys, now)
-                routed.ipv4.set_down(message.down, now)
-                routed.faulty_exits.down = message.down
+                self._mesh_to_update(message.mesh).set_liveness(message, now)
             case m.TunnelsPolled(mesh) if mesh in self._meshes:
                 became_unusable = self._meshes[mesh].unusable.set_tunnels(message)
                 if became_unusable:
-                    self._mark_changed(mesh).received.set_pruned(self._meshes[mesh].unusable.keys, now)
+                    self._mesh_to_update(mesh).received.set_pruned(self._meshes[mesh].unusable.keys, now)
             case m.OwnCertificates():
-                self._mark_changed(message.mesh).own_certificates = message.certificates
+                self._mesh_to_update(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():
                     # The published advertisements may lack these certificates.
                     routed.must_publish = True
             case m.MeshStarted():
-                routed = self._mark_changed(message.mesh)
+                routed = self._mesh_to_update(message.mesh)
                 routed.name = message.name
                 if routed.started_at is None:
                     routed.started_at = now
@@ -142,13 +138,10 @@ class RoutingTable(Scheduled):
 
     def _set_documents(self, routed: RoutedMesh, message: m.FactsChanged, now: float) -> None:
         """Store what follows from a mesh's documents. The first annexes show what was advertised before a restart."""
-        facts, members = message.facts, message.members
-        routed.facts, routed.received.members, routed.received.annexes = facts, facts.members, facts.annexes
-        routed.ipv4.initial_sync, routed.ipv4.taken_numbers = members.initial_sync, members.taken_numbers
-        routed.ipv4.configured.nodes = members
-        if facts.annexes and not routed.has_restored_distances:
+        routed.set_documents(message)
+        if routed.facts.annexes and not routed.has_restored_distances:
             routed.has_restored_distances = True
-            own_annexes = facts.annexes.get(self._own, {})
+            own_annexes = routed.facts.annexes.get(self._own, {})
             routed.offers.inherit(own_annexes)
             self._restore_distances(own_annexes, now)
 
@@ -157,8 +150,7 @@ class RoutingTable(Scheduled):
         if not (self._policy.probed and policy.probed):
             self._health.uplink = True
         for routed in self._meshes.values():
-            if policy.ipv4_for_all != self._policy.ipv4_for_all:
-                routed.must_publish = True
+            routed.must_publish |= policy.ipv4_for_all != self._policy.ipv4_for_all
             if routed.own_table is not None:
                 routed.own_table.recompute_all()
         self._policy = policy
@@ -188,7 +180,8 @@ class RoutingTable(Scheduled):
     def path_vector(self) -> PathVector:
         return self._table
 
-    def _mark_changed(self, mesh: str) -> RoutedMesh:
+    def _mesh_to_update(self, mesh: str) -> RoutedMesh:
+        """Schedule the update of a mesh, and return its state, which is created on first use."""
         self._changed_meshes.add(mesh)
         if mesh not in self._meshes:
             self._meshes[mesh] = RoutedMesh(mesh, self._own, self._verifier)
@@ -212,9 +205,7 @@ class RoutingTable(Scheduled):
             # Check all certificates even if none has expired, because the wall clock may have been set back.
             self._expiry_at = None
             return set(self._meshes)
-        return {
-            mesh for mesh, routed in self._meshes.items() if routed.is_member and schedule.is_due(routed.next_check())
-        }
+        return {each.id for each in self._meshes.values() if each.is_member and schedule.is_due(each.next_check())}
 
     def _update_changed_meshes(self, now: float) -> None:
         prefixes = frozenset(map(overlay_prefix, self._meshes))
@@ -235,6 +226,7 @@ class RoutingTable(Scheduled):
         routed = self._meshes[mesh]
         if not routed.is_member:
             return
+        # Load balancing divides a mesh's prefix into equal parts. A node's position is the part with its address.
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
@@ -294,33 +286,30 @@ class RoutingTable(Scheduled):
             advertisement = None
         routed.set_advertisement(prefix, advertisement)
 
-    def _unsent_routes(self) -> frozenset[IPv6Network]:
-        return frozenset().union(*(routed.unsent_routes for routed in self._meshes.values()))
-
     def _send_advertisements(self, routed: RoutedMesh, schedule: Schedule) -> list[Message]:
         """Publish new advertisements after the interfaces have got the routes, because other nodes use an advertised
         route at once. Withdrawals do not wait."""
         if not routed.is_routing:
             return []
-        unsent = self._unsent_routes() if routed.unpublished else frozenset()
+        unsent = {prefix for each in self._meshes.values() for prefix in each.unsent_routes & routed.unpublished}
         ready = [prefix for prefix in routed.unpublished if prefix not in unsent or prefix not in routed.advertisements]
         if not (ready or routed.must_publish) or not self._poll_may_publish(routed, schedule):
             return []
         advertisements = routed.publish(ready)
-        return [
-            m.AdvertisementsChanged(
-                routed.id,
-                advertisements,
-                hop_proofs(self._own, routed.id, advertisements.values(), self._meshes),
-                routed.ipv4.number,
-                routed.ipv4.offered,
-                # The members keep their IPv4 addresses while a shared subnet is withheld.
-                self._policy.ipv4_for_all or routed.ipv4.shares != routed.ipv4.offered,
-                routed.chain,
-                routed.withheld,
-                routed.ipv4.held_for,
-            )
-        ]
+        # The members keep their IPv4 addresses while a shared subnet is withheld.
+        withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
+        message = m.AdvertisementsChanged(
+            mesh=routed.id,
+            advertisements=advertisements,
+            foreign_proofs=hop_proofs(self._own, routed.id, advertisements.values(), self._meshes),
+            number=routed.ipv4.number,
+            shares=routed.ipv4.offered,
+            ipv4_for_all=self._policy.ipv4_for_all or withholds_subnet,
+            chain=routed.chain,
+            withheld=routed.withheld,
+            held_for=routed.ipv4.held_for,
+        )
+        return [message]
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh: self._problems_in(mesh) for mesh in self._meshes}

@@ -31,16 +31,16 @@ class FaultyExits:
         """The reason that each impaired exit node reports."""
         self._names: dict[NodeKey, str] = {}
         self._dns_exits: frozenset[NodeKey] = frozenset()
+        """The exit nodes that run a DNS server. Those set up by `advertiseDefaults` have neither that nor IPv4."""
 
     def update(self, received: ReceivedAdvertisements, with_ipv4: Collection[NodeKey]) -> None:
-        """Refresh the exit nodes' health. One without IPv4 was set up by `advertiseDefaults`, and has no DNS server."""
+        """Refresh the health of the exit nodes. `with_ipv4` are the members that have an IPv4 address."""
         exits = {node: received.members[node].record for node, routes in received.valid().items() if DEFAULT in routes}
-        withheld = withheld_offers(received.members, received.annexes) if exits else {}
-        self.impaired = {node: withheld[node][DEFAULT] for node in exits if DEFAULT in withheld.get(node, ())}
+        # Members publish why they withhold a route. A reason for a route that is still advertised marks an impairment.
+        reasons = withheld_offers(received.members, received.annexes) if exits else {}
+        self.impaired = {node: reasons[node][DEFAULT] for node in exits if DEFAULT in reasons.get(node, ())}
         self._names = {node: record.name for node, record in exits.items()}
-        self._dns_exits = frozenset(
-            node for node, record in exits.items() if node in with_ipv4 and record.protocol >= Since.EXIT_DNS
-        )
+        self._dns_exits = frozenset(key for key in exits if key in with_ipv4 and exits[key].protocol >= Since.EXIT_DNS)
 
     def dns_fallback(self, used: Collection[NodeKey]) -> NodeKey | None:
         """The exit node for all DNS queries while the daemon of a `used` one is down; otherwise None."""

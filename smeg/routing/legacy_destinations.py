@@ -31,17 +31,23 @@ class LegacyDestinations:
         """`addresses` are those of the members, and `routes` lead to shared subnets, both as IPv4-mapped IPv6 prefixes.
         Returns whether `networks` has changed."""
         changed = members.changed_since(self._members) | changed_keys(self._addresses, addresses)
-        before = {key: self._legacy.pop(key) for key in changed if key in self._legacy}
-        legacy = (key for key in changed if key in members and members[key].record.protocol < Since.DEVICE_NUMBERS)
-        after = {key: addresses[key] for key in legacy if key in addresses}
-        self._legacy |= after
-        is_same = before == after and routes == self._routes
+        is_stale = routes != self._routes
         self._members, self._addresses, self._routes = members, addresses, routes
-        if is_same:
+        for key in changed:
+            is_stale |= self._update_member(key)
+        if not is_stale:
             return False
         networks = map(unmapped, sorted((*self._legacy.values(), *self._legacy_subnets())))
-        last, self.networks = self.networks, tuple(each for each in networks if isinstance(each, IPv4Network))
-        return last != self.networks
+        before, self.networks = self.networks, tuple(each for each in networks if isinstance(each, IPv4Network))
+        return before != self.networks
+
+    def _update_member(self, key: NodeKey) -> bool:
+        """Returns whether its entry in `_legacy` has changed."""
+        before = self._legacy.pop(key, None)
+        member = self._members.get(key)
+        if member is not None and member.record.protocol < Since.DEVICE_NUMBERS and key in self._addresses:
+            self._legacy[key] = self._addresses[key]
+        return before != self._legacy.get(key)
 
     def _legacy_subnets(self) -> Iterator[IPv6Network]:
         """The subnets of the legacy members, without the more specific ones that newer members share."""
@@ -53,6 +59,8 @@ class LegacyDestinations:
 def _without(network: IPv6Network, holes: Iterable[IPv6Network]) -> list[IPv6Network]:
     parts = [network]
     for hole in holes:
-        left = (each for each in parts if not each.subnet_of(hole))
-        parts = [rest for each in left for rest in (each.address_exclude(hole) if hole.subnet_of(each) else [each])]
+        parts = [part for part in parts if not part.subnet_of(hole)]
+        if around := next((part for part in parts if hole.subnet_of(part)), None):
+            parts.remove(around)
+            parts += around.address_exclude(hole)
     return parts

@@ -1,5 +1,7 @@
 """Verifies one member's route advertisements in one mesh, incrementally and with a rate limit.
 
+A member publishes each advertisement and each certificate as an annex, a signed document with a label as its name.
+
 As in BGPsec, every hop of a route is signed. Each advertisement is parsed and its signatures are verified only once;
 later changes need only lookups, of the hops' certificates and the allowed prefixes. A token bucket delays the checks of
 a member whose advertisements keep changing, and its previous ones count meanwhile. A process-wide cache lets the
@@ -10,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv6Network
+from typing import NamedTuple
 from weakref import WeakValueDictionary
 
 from smeg.documents.addresses import node_id
@@ -40,25 +43,28 @@ CERTIFICATE_COST_DIVISOR = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
 OwnGrant = Callable[[str, NodeKey], Grant | None]
 """Returns the permissions of a member of one of this node's own meshes."""
-_Verified = Advertisement | RemoteError
 
 _advertisements: WeakValueDictionary[tuple[str, NodeKey, str, bytes], Advertisement] = WeakValueDictionary()
 """The cache of advertisements with valid syntax and signatures, by mesh, author, label and body."""
 
 
+class _Inputs(NamedTuple):
+    certified: CertifiedNode
+    overlays: frozenset[IPv6Network]
+    wall: int
+
+
 class MemberAdvertisements:
-    """The advertisements of the member `node` in the mesh `into`."""
+    """The advertisements of the member `node`. `into` is the mesh into which it advertises them."""
 
     def __init__(self, into: str, node: NodeKey, verifier: Verifier) -> None:
         self._mesh = into
         self._node = node
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
-        self._last_inputs: tuple[CertifiedNode, frozenset[IPv6Network], int] | None = None
-        """The inputs of the last check: the member's certificate, `overlays`, and the wall time."""
+        self._last_inputs: _Inputs | None = None
         self._certificates: tuple[bytes, ...] = ()
-        self._parsed: dict[str, _Verified] = {}
-        """The parsed advertisement or the error for each annex, by label."""
+        self._parsed: dict[str, Advertisement | RemoteError] = {}
         self._valid: dict[str, Advertisement] = {}
         """The valid advertisements, by label. Labels are canonical, so there is only one for each prefix."""
         self._rejected: dict[str, str] = {}
@@ -69,7 +75,6 @@ class MemberAdvertisements:
         self.foreign_proofs = ForeignMembers((), verifier)
         """The members of other meshes that the member's certificates prove."""
         self.advertisements: Mapping[IPv6Network, Advertisement] = {}
-        """The valid advertisements, by prefix."""
         self.until: int | None = None
         """When the next certificate on which they depend expires, in seconds since 1970."""
         self.check_at: float | None = None
@@ -85,49 +90,42 @@ class MemberAdvertisements:
         now: float,
     ) -> None:
         """Update `advertisements` and `problem`. `overlays` are the prefixes of all of this node's meshes."""
-        self.check_at = None
-        has_new_annexes = annexes is not self._annexes
-        if has_new_annexes and not self._rate_limit.has(now):
-            self.check_at = now + self._rate_limit.seconds_until_token()
-            has_new_annexes = False
-        if not has_new_annexes and self._is_current(member.certified, overlays, wall):
+        inputs = _Inputs(member.certified, overlays, wall)
+        is_still_valid = self._is_unaffected_by(inputs)
+        is_postponed = annexes is not self._annexes and not self._rate_limit.has(now)
+        self.check_at = now + self._rate_limit.seconds_until_token() if is_postponed else None
+        changed: set[str] = set()
+        if annexes is not self._annexes and not is_postponed:
+            before = self._certificates
+            changed = self._read_changes(annexes, now)
+            if self._certificates is not before and not set(before) <= set(self._certificates):
+                is_still_valid = False  # A certificate that is gone may have proven an advertisement.
+        elif is_still_valid:
             return
-        changed = set[str]()
-        if has_new_annexes:
-            cost, changed = self._read_changes(annexes)
-            self._rate_limit.spend(now, cost)
-        if self._is_current(member.certified, overlays, wall):
-            # The valid advertisements are still valid. Only the rejected ones have to be checked again.
-            changed |= self._rejected.keys()
-        else:
-            changed |= self._parsed.keys()
-        self._last_inputs = member.certified, overlays, wall
+        # Rejected advertisements are checked again in any case, because their certificates may have arrived.
+        changed |= self._rejected.keys() if is_still_valid else self._parsed.keys()
+        self._last_inputs = inputs
         self.until = self.foreign_proofs.next_expiry(wall)
         self._validate(changed, member, overlays, own_grant, wall)
 
-    def _is_current(self, certified: CertifiedNode, overlays: frozenset[IPv6Network], wall: int) -> bool:
-        if self._last_inputs is None:
+    def _is_unaffected_by(self, inputs: _Inputs) -> bool:
+        """Whether the results of the last check still hold with these inputs."""
+        last = self._last_inputs
+        if last is None or last.certified is not inputs.certified or last.overlays != inputs.overlays:
             return False
-        checked, checked_overlays, checked_at = self._last_inputs
         # If the clock is set back, certificates become valid again.
-        expired = wall < checked_at or (self.until is not None and wall >= self.until)
-        return checked is certified and checked_overlays == overlays and not expired
+        return inputs.wall >= last.wall and (self.until is None or inputs.wall < self.until)
 
-    def _read_changes(self, annexes: Mapping[str, Annex]) -> tuple[int, set[str]]:
-        """Read the annexes that are new. Returns the cost in bytes, and the labels whose annexes have changed."""
+    def _read_changes(self, annexes: Mapping[str, Annex], now: float) -> set[str]:
+        """Read the new annexes, and charge them to the rate limit. Returns the labels whose annexes have changed."""
         cost = ANNEX_COST * len(annexes)
         before, self._annexes = self._annexes, annexes
         changed = {label for label, annex in annexes.items() if before.get(label) is not annex}
         changed |= {label for label in before if label not in annexes}
-        if any(map(is_certificate, changed)):
-            published = tuple(certificates(annexes))
-            if published != self._certificates:
-                if not set(self._certificates) <= set(published):
-                    # One of the missing certificates may have proven an advertisement.
-                    self._last_inputs = None
-                self._certificates = published
-                self.foreign_proofs = ForeignMembers(published, self._verifier)
-                cost += sum(map(len, published)) // CERTIFICATE_COST_DIVISOR
+        if any(map(is_certificate, changed)) and (published := tuple(certificates(annexes))) != self._certificates:
+            self._certificates = published
+            self.foreign_proofs = ForeignMembers(published, self._verifier)
+            cost += sum(map(len, published)) // CERTIFICATE_COST_DIVISOR
         for label in sorted(changed):
             prefix, annex = advertised_prefix(label), annexes.get(label)
             if prefix is None or annex is None or not annex.body:
@@ -135,9 +133,10 @@ class MemberAdvertisements:
             else:
                 cost += len(annex.body)
                 self._parsed[label] = self._verify(prefix, annex)
-        return cost, changed
+        self._rate_limit.spend(now, cost)
+        return changed
 
-    def _verify(self, prefix: IPv6Network, annex: Annex) -> _Verified:
+    def _verify(self, prefix: IPv6Network, annex: Annex) -> Advertisement | RemoteError:
         cache_key = (self._mesh, self._node, annex.label, annex.body)
         found = _advertisements.get(cache_key)
         if found is None:

@@ -1,9 +1,9 @@
 """Allocates this node's IPv4 address and mapped subnets in one mesh, and selects the router for each shared subnet.
 
-A node publishes its address as a host *number* within the mesh's network. A *range* is a mapped subnet: a part of that
-network which is 1:1 NATed to a shared subnet. A new node picks either only once it knows those of the others, and
-`claims.py` resolves the conflicts that remain. A *site* is a name that tells equal subnets at different locations
-apart.
+A node publishes its address as a host *number* within the mesh's network, in its annexes (its signed documents). A
+*range* is a mapped subnet: a part of that network which is 1:1 NATed to a shared subnet. Both count from 1, and 0 means
+none. A new node *claims* either only once it knows those of the others, and `claims.py` resolves the conflicts that
+remain. A *site* is a name that tells equal subnets at different locations apart.
 
 Unless an admin has enabled IPv4 for all, a member has an address only while it uses or is an IPv4 exit node, any member
 shares a subnet or asks for IPv4, or a device has an IPv4 address.
@@ -13,16 +13,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Mapping
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
-from typing import NamedTuple
 
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.addressing.seniority import number_claim, range_claim
 from smeg.model.membership.initial_sync import InitialSync
-from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes import shares
 from smeg.model.routes.route_policy import PrefixFilter
@@ -38,14 +35,6 @@ TAKEOVER_DELAY = 3.0
 quicker, and then no connection is reset."""
 LOSS_REPORT_SECONDS = 24 * 3600.0
 """Seconds for which `status` says that this node has lost its address or a range."""
-Annexes = Mapping[NodeKey, Mapping[str, Annex]]
-
-
-class _Loss(NamedTuple):
-    """An address or a range that was lost in a conflict."""
-
-    problem: Problem
-    shown_until: float
 
 
 class MeshIpv4:
@@ -76,7 +65,8 @@ class MeshIpv4:
         self._lost_ranges: set[Range] = set()
         self.held_for: Mapping[str, int] = {}
         """The age in seconds of each contested claim."""
-        self._losses: list[_Loss] = []
+        self._losses: list[tuple[Problem, float]] = []
+        """The reports of addresses and ranges that were lost in conflicts, and until when each is shown."""
         self._unmet_problems: list[Problem] = []
         """Problems for the number and the configured ranges that this node cannot get."""
         self._numbers: Mapping[NodeKey, int] = {}
@@ -110,8 +100,7 @@ class MeshIpv4:
         routes_before = self._network, self._numbers, self._subnet_routers
         self._network = facts.network
         self._unmet_problems = []
-        members, annexes, shared = facts.members, facts.annexes, facts.shares
-        self._resume(members, annexes, shared.get(self._own, ()), wall, now)
+        self._resume(facts, wall, now)
         self._choose_ranges(facts, wanted, now)
         is_needed = needed or bool(self.shares) or facts.has_ipv4_for_all
         if is_needed or (self.number and self.initial_sync.is_awaited):
@@ -123,8 +112,9 @@ class MeshIpv4:
             self._unmet_problems.append(unmet)
         self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.held_for = self._claims.published_values()
-        self._losses = [loss for loss in self._losses if loss.shown_until > now]
-        self._choose_subnet_routers({**shared, self._own: self._with_ages(self.shares, shared)}, pruned, now)
+        self._losses = [(loss, until) for loss, until in self._losses if until > now]
+        shared = {**facts.shares, self._own: self._with_ages(self.shares, facts.shares)}
+        self._choose_subnet_routers(shared, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.held_for)
         return own_changed, routes_before != (self._network, self._numbers, self._subnet_routers)
 
@@ -134,7 +124,7 @@ class MeshIpv4:
         """Select the router for each shared subnet, and set `next_check`."""
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
-        report_expiries = (loss.shown_until for loss in self._losses)
+        report_expiries = (until for _, until in self._losses)
         times = (*takeovers.values(), self._claims.next_check(), self.configured.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
         found = shares.choose_routers(
@@ -148,7 +138,7 @@ class MeshIpv4:
         return network.subnet_of(self._network) or (self.imports.permits(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
-        return [*self._unmet_problems, *(loss.problem for loss in reversed(self._losses))]
+        return [*self._unmet_problems, *(loss for loss, _ in reversed(self._losses))]
 
     def withhold(self, prefixes: Container[IPv6Network]) -> bool:
         """Publish all `shares` but these IPv4-mapped prefixes. Returns whether `offered` has changed."""
@@ -156,23 +146,24 @@ class MeshIpv4:
         self.offered = tuple(share for share in self.shares if ipv4.mapped(share.network) not in prefixes)
         return before != self.offered
 
-    def _resume(self, members: Members, annexes: Annexes, published: Collection[Share], wall: int, now: float) -> None:
+    def _resume(self, facts: MeshFacts, wall: int, now: float) -> None:
         """Adopt the number and the ranges in this node's published annexes, which may be from before a restart."""
-        number = ipv4.published_numbers({self._own: annexes.get(self._own, {})}).get(self._own, 0)
-        claims = _claims(number, published)
+        own_annexes = facts.annexes.get(self._own, {})
+        number = ipv4.published_numbers({self._own: own_annexes}).get(self._own, 0)
+        claims = _claims(number, facts.shares.get(self._own, ()))
         self._yielded &= claims
         for claim in claims - self._yielded:
-            self._claims.inherit(claim, members, annexes.get(self._own, {}), wall, now)
+            self._claims.inherit(claim, facts.members, own_annexes, wall, now)
         if number and not self.number and number_claim(number) not in self._yielded:
             self.number = number
 
-    def _defend(self, conflict: Conflict, members: Members, annexes: Annexes, loss: Problem | None, now: float) -> bool:
-        """Resolve a conflict, and return whether this node keeps the claim. Losing a firm claim reports `loss`."""
-        if self._claims.try_keep(conflict, members, annexes, now):
+    def _defend(self, conflict: Conflict, facts: MeshFacts, loss: Problem | None, now: float) -> bool:
+        """Return whether this node keeps a claim. Otherwise report `loss`, unless the claim was only just made."""
+        if self._claims.try_keep(conflict, facts.members, facts.annexes, now):
             return True
         self._yielded.add(conflict.claim)
         if loss is not None and not self._claims.is_tentative(conflict.claim, now):
-            self._losses.append(_Loss(loss, now + LOSS_REPORT_SECONDS))
+            self._losses.append((loss, now + LOSS_REPORT_SECONDS))
         return False
 
     def _choose_ranges(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
@@ -194,36 +185,32 @@ class MeshIpv4:
         shared = facts.shares
         inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._yielded)
         held = [share for share in self.shares or inherited if share.range]
-        kept: dict[Range, Location] = {}
-        for share in held:
-            if self._try_keep_range(share, facts, now):
-                kept[share.range] = share.location
+        kept = {share.range: share.location for share in held if self._try_keep_range(share, facts, now)}
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: listed for node, listed in shared.items() if node != self._own}
-        # The order matters: if the routers of one site have several ranges, all of them take the first.
-        return kept, {**shares.range_holders({**others, self._own: held}), **shares.range_holders(others), **kept}
+        # The first step fixes the order: if the routers of one site have several ranges, all of them take the first.
+        owners = shares.range_holders({**others, self._own: held})
+        # Of the ranges that others claim, this node owns only those that it has kept.
+        owners |= shares.range_holders(others)
+        return kept, owners | kept
 
     def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
-        """Resolve any conflict over the range of one of this node's shares. Returns whether this node keeps it."""
         members, annexes, shared = facts.members, facts.annexes, facts.shares
-        competitors = {
-            node: other.location
-            for node, listed in shared.items()
-            for other in listed
-            if node != self._own and other.range == share.range and other.location != share.location
-        }
+        others = ((node, each) for node, listed in shared.items() if node != self._own for each in listed)
+        same_range = ((node, each.location) for node, each in others if each.range == share.range)
+        competitors = {node: location for node, location in same_range if location != share.location}
         claim = range_claim(share.range)
         # Another router of this site may hold the range for both.
         if not competitors or shares.range_holders({**shared, self._own: ()})[share.range] == share.location:
             return self._claims.try_keep(Conflict(claim, (), None), members, annexes, now)
         if all(each.range != share.range for each in shared.get(self._own, ())):
-            # The others do not know the range of a withheld share, so it is lost as soon as another takes it.
+            # This share is not published now, so the others do not know its range. It is lost once another takes it.
             return False
         winner = shares.range_holders({**shared, self._own: self._with_ages((share,), shared)})[share.range]
         holder = min((node for node, location in competitors.items() if location == winner), default=None)
         mapped = shares.range_of(self._network, share)
         loss = problems.range_lost(share.network, mapped, members[holder or min(competitors)].record.name)
-        return self._defend(Conflict(claim, competitors, holder), members, annexes, loss, now)
+        return self._defend(Conflict(claim, competitors, holder), facts, loss, now)
 
     def _with_ages(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
         """These shares of this node, with the seniority that the other members see."""
@@ -254,7 +241,8 @@ class MeshIpv4:
             if not self.number:
                 self._unmet_problems.append(problems.ipv4_full(self._network))
         # A competitor with the same number gets no route, because the address is still this host's.
-        self._numbers = valid_numbers.change(dict.fromkeys((self._own, *self._competitors(facts))))
+        removals = dict.fromkeys((self._own, *self._competitors(facts)), None)
+        self._numbers = valid_numbers.change(removals)
 
     def _taken(self, facts: MeshFacts) -> Collection[int]:
         """All published numbers, even those of nodes that are excluded for now, which may become members again."""
@@ -267,15 +255,14 @@ class MeshIpv4:
         return sorted(node for node in publishers if node != self._own and node in facts.members)
 
     def _try_keep_number(self, facts: MeshFacts, now: float) -> bool:
-        members, annexes = facts.members, facts.annexes
         competitors = self._competitors(facts)
         holder = next((node for node in competitors if node in facts.numbers.kept), None)
         conflict = Conflict(number_claim(self.number), competitors, holder)
         if not competitors:
-            return self._claims.try_keep(conflict, members, annexes, now)
-        loss = problems.address_lost(self._network[self.number], members[holder or min(competitors)].record.name)
+            return self._claims.try_keep(conflict, facts.members, facts.annexes, now)
+        loss = problems.address_lost(self._network[self.number], facts.members[holder or min(competitors)].record.name)
         # `ConfiguredAddress.problem` reports the loss of a configured address instead.
-        return self._defend(conflict, members, annexes, None if self.number == self.configured.number else loss, now)
+        return self._defend(conflict, facts, None if self.number == self.configured.number else loss, now)
 
     @property
     def address(self) -> IPv4Interface | None:

@@ -41,10 +41,13 @@ class UplinkHealth:
         """The `reason` of each `ExitDegraded`, by its source."""
 
     def reachable_prefixes(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
-        """The IPv6 prefixes that this node originates, and can currently reach."""
-        return policy.behind - self.lost if self.uplink or not policy.probed else frozenset()
+        """Those of `policy.behind`, the IPv6 prefixes that this node originates, that it is known to reach now."""
+        if policy.probed and self.uplink is not True:
+            return frozenset()
+        return policy.behind - self.lost
 
     def failures(self, policy: RoutePolicy) -> Withheld:
+        """The prefixes that are known to be unreachable. Before the first probe has ended, the uplink is not blamed."""
         without_uplink = policy.behind if policy.probed and self.uplink is False else ()
         return dict.fromkeys(without_uplink, NO_UPLINK) | dict.fromkeys(self.lost, NO_ROUTE)
 
@@ -62,7 +65,7 @@ class OwnOffers:
         """The offers not to advertise: the `failures`, and those that have not been checked yet."""
 
     def inherit(self, own: Mapping[str, Annex]) -> None:
-        """Adopt the offers that this node published before its restart."""
+        """Adopt the offers in this node's annexes, the signed documents that it published before its restart."""
         shared = shares.read_body(own[shares.LABEL].body) if shares.LABEL in own else ()
         published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in shared)))
         self._ready_offers |= published - self._report.failed
@@ -73,15 +76,18 @@ class OwnOffers:
 
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
         """`exit_failure`: why this exit node cannot forward, or "". Returns the offers whose `held_back` changed."""
-        wanted, report = policy.offers, self._report
-        failures = {DEFAULT: exit_failure} if exit_failure else {}
-        failures |= health.failures(policy)
-        # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
-        failures |= dict.fromkeys(report.failed, f'it reports "{report.reason}"')
+        wanted = policy.offers
+        failures = self._all_failures(policy, health, exit_failure)
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
-        impairment = max(health.impairments.values(), default="")
-        self.impaired = {DEFAULT: impairment} if impairment and DEFAULT in wanted else {}
+        any_impairment = max(health.impairments.values(), default="")  # An arbitrary, but stable choice.
+        self.impaired = {DEFAULT: any_impairment} if any_impairment and DEFAULT in wanted else {}
         self._ready_offers &= wanted
-        unchecked = wanted - report.checked - self._ready_offers if policy.awaits_host else frozenset()
+        unchecked = wanted - self._report.checked - self._ready_offers if policy.awaits_host else frozenset()
         before, self.held_back = self.held_back, unchecked.union(self.failures)
         return before ^ self.held_back
+
+    def _all_failures(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> Withheld:
+        of_exit = {DEFAULT: exit_failure} if exit_failure else {}
+        # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
+        of_host = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
+        return {**of_exit, **health.failures(policy), **of_host}

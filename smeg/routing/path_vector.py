@@ -119,19 +119,14 @@ class PathVector:
     # Input.
 
     def join(self, mesh: str, position: int, bridged: bool) -> None:
-        own_mesh = self._meshes.get(mesh)
-        if own_mesh is None:
-            self._meshes[mesh] = _OwnMesh(position, bridged)
-        elif (own_mesh.position, own_mesh.bridged) != (position, bridged):
-            own_mesh.position = position
-            own_mesh.bridged = bridged
-        else:
-            return
-        self._update_mesh_prefixes()
+        is_new = mesh not in self._meshes
+        own_mesh = self._meshes.setdefault(mesh, _OwnMesh(position, bridged))
+        if is_new or (own_mesh.position, own_mesh.bridged) != (position, bridged):
+            own_mesh.position, own_mesh.bridged = position, bridged
+            self._update_mesh_prefixes()
 
     def leave(self, mesh: str) -> None:
-        own_mesh = self._meshes.pop(mesh, None)
-        if own_mesh is not None:
+        if (own_mesh := self._meshes.pop(mesh, None)) is not None:
             self._dirty |= {prefix for advertisements in own_mesh.advertisements.values() for prefix in advertisements}
             self._formerly_own.add(overlay_prefix(mesh))
             self._update_mesh_prefixes()
@@ -201,7 +196,7 @@ class PathVector:
             if not state.chosen and state.held_until is None:
                 del self._states[prefix]
         if self._topology_changed:
-            changed |= due | self._mesh_prefixes.keys() | self._originated | self._formerly_own
+            changed |= due | self._mesh_prefixes.keys() | self._originated
         self._dirty.clear()
         self._formerly_own.clear()
         self._topology_changed = False
@@ -234,8 +229,10 @@ class PathVector:
         if self._is_transit() and any(meshes[mesh].bridged for mesh, _ in advertisements):
             # Packets that others send through this node may only pass between the meshes that it bridges.
             advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if meshes[mesh].bridged]
-        if any(not advertisement.overlay for _, advertisement in advertisements) and self._is_within_a_mesh(prefix):
-            advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if advertisement.overlay]
+        # `overlay` marks a bridge's route into a mesh. It beats any node's claim to originate addresses of that mesh.
+        into_mesh = [(mesh, advertisement) for mesh, advertisement in advertisements if advertisement.overlay]
+        if len(into_mesh) < len(advertisements) and self._is_within_a_mesh(prefix):
+            advertisements = into_mesh
         return [
             CandidateRoute(mesh, route, route.mask)
             for mesh, advertisement in advertisements
@@ -244,7 +241,7 @@ class PathVector:
         ]
 
     def _is_within_a_mesh(self, prefix: IPv6Network) -> bool:
-        """Whether a prefix lies inside a mesh with a verified route. No node may originate such a prefix."""
+        """Whether a prefix lies inside a mesh into which some bridge advertises a route."""
         if prefix.prefixlen < OVERLAY_BITS:
             return False
         overlay = prefix.supernet(new_prefix=OVERLAY_BITS)
@@ -295,15 +292,15 @@ class PathVector:
         It is the sum of the links in each mesh that the route crosses, and of the bridges between them. Only the link
         in the destination's mesh differs from part to part. So of two bridges, each is the cheaper one for some parts.
         """
-        route = candidate.route
-        first = route.hops[0]
-        tie_breakers = sum(tie_breaker(hop.node) for hop in route.hops)
-        by_part = link_costs(first.mesh, first.near) if first.mesh else _NO_COSTS
-        common = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(route.hops))
-        common += link_costs(candidate.mesh, route.hops[-1].far)[self._meshes[candidate.mesh].position]
+        hops, mask = candidate.route.hops, candidate.route.mask
+        last_link_by_part = link_costs(hops[0].mesh, hops[0].near) if candidate.leads_into_mesh else _NO_COSTS
+        transit_links = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(hops))
+        own_link = link_costs(candidate.mesh, hops[-1].far)[self._meshes[candidate.mesh].position]
         # The weight of the originator does not count, because the other end does not know it.
-        common += sum(bridge_cost(hop.weight) for hop in route.hops if hop.mesh)
-        return [(cost + common if route.mask >> part & 1 else inf, tie_breakers) for part, cost in enumerate(by_part)]
+        bridges = sum(bridge_cost(hop.weight) for hop in hops if hop.mesh)
+        common = transit_links + own_link + bridges
+        tie = sum(tie_breaker(hop.node) for hop in hops)
+        return [(link + common if mask >> part & 1 else inf, tie) for part, link in enumerate(last_link_by_part)]
 
     # Output.
 
@@ -323,14 +320,14 @@ class PathVector:
         if not chosen:
             return []
         if chosen[0].leads_into_mesh:
-            parts = ((each, part) for each in chosen for part in prefixes(prefix, each.mask))
-            return [(each.mesh, Route(part, each.via, overlay=True)) for each, part in parts]
+            subnets = ((each, subnet) for each in chosen for subnet in prefixes(prefix, each.mask))
+            return [(each.mesh, Route(subnet, each.via, overlay=True)) for each, subnet in subnets]
         if len(chosen) == 1:
             return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
         meshes = {each.via: each.mesh for each in chosen}
         weights = {each.via: each.route.hops[0].weight for each in chosen}
-        originators = {part: choose_exit(self._own, part, weights) for part in _shard(prefix, shard_bits)}
-        return [(meshes[via], Route(part, via)) for part, via in originators.items()]
+        originators = {shard: choose_exit(self._own, shard, weights) for shard in _shard(prefix, shard_bits)}
+        return [(meshes[via], Route(shard, via)) for shard, via in originators.items()]
 
     def advertisement(self, mesh: str, prefix: IPv6Network) -> Advertisement | None:
         """This node's own advertisement for a prefix in one of its meshes."""
@@ -340,8 +337,7 @@ class PathVector:
             return Advertisement(prefix, (AdvertisedRoute((origin,)),))
         if not own_mesh.bridged:
             return None
-        towards = self._mesh_prefixes.get(prefix)
-        if towards is not None:
+        if (towards := self._mesh_prefixes.get(prefix)) is not None:
             if towards == mesh or not self._meshes[towards].bridged:
                 return None
             return Advertisement(prefix, (AdvertisedRoute((self._hop(towards, own_mesh, ALL_PARTS),)),))
@@ -354,7 +350,8 @@ class PathVector:
         return Advertisement(prefix, routes) if routes else None
 
     def _hop(self, towards: str, into: _OwnMesh, mask: int) -> Hop:
-        return Hop(towards, self._own, self._meshes[towards].position, into.position, self._weight, mask)
+        near = self._meshes[towards].position
+        return Hop(mesh=towards, node=self._own, near=near, far=into.position, weight=self._weight, mask=mask)
 
 
 def _shard(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:

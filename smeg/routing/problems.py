@@ -1,4 +1,8 @@
-"""Builds the problems that `status` shows when routes or IPv4 addresses cannot be set up as configured."""
+"""Builds the problems that `status` shows when routes or IPv4 addresses cannot be set up as configured.
+
+A *range* is what the messages call a mapped subnet: a part of the mesh's network that is 1:1 NATed to a shared subnet.
+A *site* is a name that tells equal subnets at different locations apart.
+"""
 
 from __future__ import annotations
 
@@ -8,38 +12,22 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import free_mesh_network, unmapped
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.problems.exits import EXIT_LOOP, EXIT_UNAVAILABLE
-from smeg.problems.routes import (
-    ADVERTISE_REFUSED,
-    ADVERTISING_LIMITED,
-    BRIDGED_BY_OTHERS,
-    IPV4_CHANGED,
-    IPV4_CLASH,
-    IPV4_FULL,
-    IPV4_OUT_OF_RANGE,
-    IPV4_TAKEN,
-    IPV4_UNUSED,
-    MAPPED_SUBNET_CHANGED,
-    MAPPED_SUBNET_TAKEN,
-    MESH_NAME_AMBIGUOUS,
-    NETWORK_LOST,
-    UPLINK_LOST,
-)
+from smeg.problems import exits, routes
 
-NO_TARGET_ANSWERS = UPLINK_LOST.problem(
+NO_TARGET_ANSWERS = routes.UPLINK_LOST.problem(
     "no target of exitProbe accepts a connection, so this node does not advertise what is behind it"
 )
 
 
 def advertise_refused(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
     message = f"this node is set to advertise {prefix}, but its certificate in the mesh does not allow it"
-    return ADVERTISE_REFUSED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
+    return routes.ADVERTISE_REFUSED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
 
 
 def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
     offer = "exit node service" if prefix == DEFAULT else prefix
     message = f"this node does not offer {offer} in {mesh_name}, because its certificate there does not allow that"
-    return ADVERTISING_LIMITED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
+    return routes.ADVERTISING_LIMITED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
 
 
 def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
@@ -49,65 +37,68 @@ def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
 def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
     which = ", ".join(str(unmapped(network)) for network in sorted(networks))
     message = f"this host has no route to {which}, which it is set to advertise, so other members do not use it"
-    return NETWORK_LOST.problem(message)
+    return routes.NETWORK_LOST.problem(message)
 
 
-def bridged_elsewhere(mesh: str, other: str) -> Problem:
-    """The arguments are the names of two of this node's meshes. This node bridges `other`, but not `mesh`."""
-    message = f"other nodes bridge {mesh} and {other}, but this node does not: traffic between them may be lost here"
-    return BRIDGED_BY_OTHERS.problem(message)
+def bridged_elsewhere(unbridged_name: str, bridged_name: str) -> Problem:
+    both = f"{unbridged_name} and {bridged_name}"
+    message = f"other nodes bridge {both}, but this node does not: traffic between them may be lost here"
+    return routes.BRIDGED_BY_OTHERS.problem(message)
 
 
 def duplicate_mesh_name(name: str, mesh: str) -> Problem:
+    """`mesh` is the id of one of the meshes that have this name."""
     message = f"two meshes of this node are called {name}, so the settings for that name apply to neither"
-    return MESH_NAME_AMBIGUOUS.problem(message, mesh=mesh)
+    return routes.MESH_NAME_AMBIGUOUS.problem(message, mesh=mesh)
 
 
 def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
     message = f"this host has no mesh IPv4 address, because one of its networks overlaps {mesh}"
     free = free_mesh_network(taken) or "RANGE"
-    return IPV4_CLASH.problem(message, free=free)
+    return routes.IPV4_CLASH.problem(message, free=free)
 
 
 def address_lost(address: IPv4Address, competitor: str) -> Problem:
     message = f"this node has another IPv4 address now: {competitor} had taken {address}, too, and keeps it"
-    return IPV4_CHANGED.problem(message)
+    return routes.IPV4_CHANGED.problem(message)
 
 
 def address_taken(address: IPv4Address, holder: str, state: str) -> Problem:
     """`state` says why the holder is not listed as a member; empty if it is."""
     who = f"{holder} ({state})" if state else holder
-    return IPV4_TAKEN.problem(f"this node cannot take the IPv4 address {address}, because {who} has it", holder=holder)
+    message = f"this node cannot take the IPv4 address {address}, because {who} has it"
+    return routes.IPV4_TAKEN.problem(message, holder=holder)
 
 
-def address_out_of_range(address: IPv4Address, mesh: IPv4Network) -> Problem:
+def address_out_of_range(address: IPv4Address, network: IPv4Network) -> Problem:
     message = f"this node cannot take the IPv4 address {address}, because its last two octets are not for members"
-    return IPV4_OUT_OF_RANGE.problem(message, first=mesh[1], last=mesh[mesh.num_addresses // 2 - 1])
+    return routes.IPV4_OUT_OF_RANGE.problem(message, first=network[1], last=network[network.num_addresses // 2 - 1])
 
 
 def address_unused(address: IPv4Address) -> Problem:
-    return IPV4_UNUSED.problem(f"this node does not use the IPv4 address {address}, because IPv4 is off in the mesh")
+    message = f"this node does not use the IPv4 address {address}, because IPv4 is off in the mesh"
+    return routes.IPV4_UNUSED.problem(message)
 
 
 def range_lost(network: IPv4Network, mapped: IPv4Network | None, competitor: str) -> Problem:
     message = f"{network} no longer has the mapped subnet {mapped}: {competitor} had taken it, too, and keeps it"
-    return MAPPED_SUBNET_CHANGED.problem(message)
+    return routes.MAPPED_SUBNET_CHANGED.problem(message)
 
 
 def range_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:
     message = f"{network} is shared without a mapped subnet, because the site {site} has {mapped}"
-    return MAPPED_SUBNET_TAKEN.problem(message, network=network)
+    return routes.MAPPED_SUBNET_TAKEN.problem(message, network=network)
 
 
 def ipv4_full(mesh: IPv4Network) -> Problem:
     message = f"this node has no IPv4 address, because all addresses for members in {mesh} are taken"
-    return IPV4_FULL.problem(message)
+    return routes.IPV4_FULL.problem(message)
 
 
 def exit_loop(names: Iterable[str]) -> Problem:
     """`names` are the exit nodes that this one is set to use, but does not."""
     message = f"this exit node does not use {' or '.join(sorted(names)[:3])}, because that could cause a routing loop"
-    return EXIT_LOOP.problem(message)
+    return exits.EXIT_LOOP.problem(message)
 
 
 def exit_gone(name: str, blocks_ipv4: bool, blocks_devices: bool = False) -> Problem:
@@ -117,5 +108,5 @@ def exit_gone(name: str, blocks_ipv4: bool, blocks_devices: bool = False) -> Pro
     message = f"{traffic} to the internet is blocked by the kill switch, because {why}"
     if blocks_devices:
         also = "this also blocks the DNS queries of this peer's devices to the internet, even without --exit"
-        return EXIT_UNAVAILABLE.problem(f"{message}; {also}", "devices")
-    return EXIT_UNAVAILABLE.problem(message)
+        return exits.EXIT_UNAVAILABLE.problem(f"{message}; {also}", "devices")
+    return exits.EXIT_UNAVAILABLE.problem(message)

@@ -1,5 +1,6 @@
 """Keeps the verified and filtered route advertisements of one mesh's members, like BGP's Adj-RIB-In after policy.
 
+Members publish advertisements and the certificates for their hops as annexes, which are signed, labelled documents.
 An advertisement counts if its author is a live member, every hop is signed by a certified member
 (`member_advertisements.py`), and the user's import filter accepts it. An exit node does not count if it uses this one.
 
@@ -94,26 +95,24 @@ class ReceivedAdvertisements:
             for node in (annexes_with_label(self.annexes, exit_chains.LABEL) if is_chained_exit else ())
             if node != self._own and node in self.members and self.members[node].certified.grant.exit
         }
-        self.looping = frozenset(
-            node
-            for node, chain in self.chains.items()
-            if policy.accepts_exit(node_id(node)) and not chain.may_be_used_by(node_id(self._own), not policy.exit)
-        )
+        own_id, uses_any = node_id(self._own), not policy.exit
+        accepted = (node for node in self.chains if policy.accepts_exit(node_id(node)))
+        self.looping = frozenset(node for node in accepted if not self.chains[node].may_be_used_by(own_id, uses_any))
 
     def update(
         self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int, now: float
     ) -> dict[NodeKey, Advertisements]:
         """Check all advertisers again. Returns the advertisements of the members for which they have changed.
-        `overlays` are the prefixes of all own meshes."""
+        `overlays` are the prefixes of all own meshes, and `own_grant` looks up the permissions of their members."""
         changed: dict[NodeKey, Advertisements] = {}
         self._recovered = {node: at for node, at in self._recovered.items() if at > now}
         for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):
-            advertisements = self._check_member(node, policy, overlays, own_grant, wall, now)
-            before = self._valid.get(node, {})
-            if advertisements is before:
-                continue
-            is_same = all(advertisements[prefix] is before.get(prefix) for prefix in advertisements)
-            if not is_same or len(advertisements) != len(before):
+            if (verified := self._track_member(node)) is not None:
+                certificates_before = verified.foreign_proofs
+                verified.check(self.members[node], self.annexes[node], overlays, own_grant, wall, now)
+                self.proofs_changed |= verified.foreign_proofs is not certificates_before
+            advertisements = self._usable(node, policy)
+            if not _has_same_objects(advertisements, self._valid.get(node, {})):
                 changed[node] = advertisements
             if advertisements:
                 self._valid[node] = advertisements
@@ -127,6 +126,10 @@ class ReceivedAdvertisements:
 
     def valid(self) -> Mapping[NodeKey, Advertisements]:
         return self._valid
+
+    def crossed_meshes(self) -> set[str]:
+        advertisements = (each for by_prefix in self._valid.values() for each in by_prefix.values())
+        return {hop.mesh for each in advertisements for route in each.routes for hop in route.hops if hop.mesh}
 
     def certificates(self, advertiser: NodeKey, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
         """The certificates by which a member proves that `node` is in another mesh."""
@@ -143,32 +146,26 @@ class ReceivedAdvertisements:
         postponed = [verified.check_at for verified in self._verified.values() if verified.check_at is not None]
         return min([*postponed, *self._recovered.values()], default=None)
 
-    def _check_member(
-        self,
-        node: NodeKey,
-        policy: MeshPolicy,
-        overlays: frozenset[IPv6Network],
-        own_grant: OwnGrant,
-        wall: int,
-        now: float,
-    ) -> Advertisements:
-        member, annexes = self.members.get(node), self.annexes.get(node)
-        if member is None or annexes is None or node == self._own:
+    def _track_member(self, node: NodeKey) -> MemberAdvertisements | None:
+        """Create or drop the state of a node, depending on whether it is another member and has annexes."""
+        if node == self._own or node not in self.members or node not in self.annexes:
             self._verified.pop(node, None)
+        elif node not in self._verified:
+            self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
+        return self._verified.get(node)
+
+    def _usable(self, node: NodeKey, policy: MeshPolicy) -> Advertisements:
+        if node not in self._verified or node in self.pruned:
             return {}
-        verified = self._verified.get(node)
-        if verified is None:
-            verified = self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
-        proofs_before = verified.foreign_proofs
-        verified.check(member, annexes, overlays, own_grant, wall, now)
-        if verified.foreign_proofs is not proofs_before:
-            self.proofs_changed = True
-        if node in self.pruned:
-            return {}
-        advertisements = _accepted(verified.advertisements, node, policy, node in self.looping)
+        advertisements = _accepted(self._verified[node].advertisements, node, policy, node in self.looping)
         if node not in self._recovered:
             return advertisements
         return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
+
+
+def _has_same_objects(one: Advertisements, other: Advertisements) -> bool:
+    """An unchanged advertisement stays the same object, so its routes need not be compared."""
+    return one is other or (len(one) == len(other) and all(one[prefix] is other.get(prefix) for prefix in one))
 
 
 def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:

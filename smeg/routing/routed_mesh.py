@@ -1,6 +1,7 @@
 """Holds the routing state of one mesh: received advertisements, selected routes, and this node's own advertisements.
 
-An *offer* is a subnet or the exit node service (`DEFAULT`) that this node is configured to advertise.
+An *offer* is a subnet or the exit node service (`DEFAULT`) that this node is configured to advertise. It is
+*forbidden* where the export filter or this node's certificate does not allow it, and *withheld* while it does not work.
 """
 
 from __future__ import annotations
@@ -43,11 +44,12 @@ class RoutedMesh:
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self.id = mesh
         self._own = own
-        self.facts = MeshFacts.without_documents(mesh)  # Members, annexes, devices: all that the documents imply.
+        self.facts = MeshFacts.without_documents(mesh)  # All that the mesh's signed documents imply.
         self.received = ReceivedAdvertisements(mesh, own, verifier)
         self.unusable = UnusableNextHops(mesh)
         self.faulty_exits = FaultyExits()
         self._dns_fallback: NodeKey | None = None
+        """The exit node for DNS queries while the daemon of the usual one is down."""
         self.policy = MeshPolicy()
         self.started_at: float | None = None
         self.name = ""
@@ -66,13 +68,12 @@ class RoutedMesh:
         """Whether to publish although no advertisement has changed: at first, or for new certificates or IPv4."""
         self.offers = OwnOffers(mesh)
         self.withheld: Withheld = {}
-        """The offers that this node would advertise in this mesh if they worked."""
+        """The reason for each allowed offer that does not work, or (for the exit node service) works only in part."""
         self._forbidden: frozenset[IPv6Network] = frozenset()
-        """The offers that the export filter or this node's certificate does not allow."""
         self.chain = ExitChain()
         """The upstream exit nodes of this node, while it is an exit node in this mesh."""
         self.refused: set[IPv6Network] = set()
-        """The originated prefixes that this node's certificate does not allow."""
+        """The originated prefixes that only the certificate forbids, which is reported as a problem."""
         self._device_routes: Routes = {}
         """Routes to devices, through the peers that serve them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
@@ -99,12 +100,21 @@ class RoutedMesh:
         member = self.received.members.get(node)
         return member.certified.grant if member is not None else None
 
+    def set_documents(self, message: m.FactsChanged) -> None:
+        self.facts = message.facts
+        self.received.members, self.received.annexes = self.facts.members, self.facts.annexes
+        self.ipv4.initial_sync, self.ipv4.taken_numbers = message.members.initial_sync, message.members.taken_numbers
+        self.ipv4.configured.membership = message.members
+
+    def set_liveness(self, message: m.LivenessChanged, now: float) -> None:
+        self.unusable.set_liveness(message)
+        self.received.set_pruned(self.unusable.keys, now)
+        self.ipv4.set_down(message.down, now)
+        self.faulty_exits.down = message.down
+
     def update_device_routes(self) -> None:
-        routes: Routes = {
-            (prefix := host_prefix(address)): (Route(prefix, via, overlay=True),)
-            for address, (via, _) in self.facts.devices.items()
-            if via != self._own
-        }
+        peers = {host_prefix(address): via for address, (via, _) in self.facts.devices.items() if via != self._own}
+        routes: Routes = {prefix: (Route(prefix, via, overlay=True),) for prefix, via in peers.items()}
         addresses = self.facts.device_ipv4
         device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
         if (routes, device_ipv4) != (self._device_routes, self._device_ipv4):
@@ -120,9 +130,6 @@ class RoutedMesh:
             routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))
         self.must_publish |= own_changed
         self._routes_changed |= own_changed or routes_changed
-
-    def _ipv4_exits(self) -> list[NodeKey]:
-        return [route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT]
 
     def used_exits(self) -> set[NodeKey]:
         """The exit nodes that get any part of this node's traffic."""
@@ -141,9 +148,8 @@ class RoutedMesh:
         assert self.position is not None
         if not has_other_addresses:
             self.own_table = None
-            if self._own_routes:
-                self._own_routes.clear()
-                self._routes_changed = True
+            self._routes_changed |= bool(self._own_routes)
+            self._own_routes.clear()
             return
         if self.own_table is None:
             self.own_table = PathVector(self._own, originated)
@@ -169,7 +175,7 @@ class RoutedMesh:
     def update_offers(
         self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
     ) -> frozenset[IPv6Network]:
-        """Decide which offers to withhold (`OwnOffers.update`). Returns the IPv6 prefixes to advertise anew."""
+        """Decide which offers to withhold. Returns the originated IPv6 prefixes (`policy.behind`) to advertise anew."""
         changed = self.offers.update(policy, health, exit_failure)
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
         self._routes_changed |= forbidden != self._forbidden
@@ -179,9 +185,8 @@ class RoutedMesh:
         self.withheld = {prefix: why for prefix, why in faults.items() if self.may_offer(prefix)}
         self.chain = chain if self.may_offer(DEFAULT) else ExitChain()
         has_ipv4_changed = self.ipv4.withhold(self.offers.held_back)
-        if has_ipv4_changed or before != (self.withheld, self.chain):
-            self.must_publish = True
-        return changed & policy.behind  # The prefixes that this node originates.
+        self.must_publish |= has_ipv4_changed or before != (self.withheld, self.chain)
+        return changed & policy.behind
 
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
@@ -222,11 +227,10 @@ class RoutedMesh:
         """Mark the advertisements for `prefixes` as published, and return all published advertisements."""
         self.must_publish = False
         for prefix in prefixes:
-            advertisement = self.advertisements.get(prefix)
-            if advertisement is None:
-                self.published.pop(prefix, None)
+            if prefix in self.advertisements:
+                self.published[prefix] = self.advertisements[prefix]
             else:
-                self.published[prefix] = advertisement
+                self.published.pop(prefix, None)
             self.unpublished.discard(prefix)
         return dict(self.published)
 
@@ -247,23 +251,23 @@ class RoutedMesh:
         self.unsent_routes.clear()
         own_only = {prefix: own for prefix, own in self._own_routes.items() if self._routes.get(prefix) != own}
         routes = _flatten({**self._routes, **self._device_routes})
-        ipv4 = self.ipv4.routes(self._ipv4_exits())
+        ipv4 = self.ipv4.routes(exits=[route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT])
         if self._dns_fallback is not None:
             ipv4_server, ipv6_server = ANY_DNS_SERVER
             ipv4 += (Route(mapped_host(int(ipv4_server)), self._dns_fallback),)
             routes += (Route(host_prefix(ipv6_server), self._dns_fallback),)
         return m.RoutesChanged(
-            self.id,
-            routes,
-            _flatten(own_only),
-            ipv4,
-            self.ipv4.address,
-            self.ipv4.shares,
-            self.ipv4.remote_subnets(),
-            self._forbidden,
-            self.ipv4.addresses(),
-            self._device_ipv4,
-            self._legacy.networks if self._device_ipv4 else (),
+            mesh=self.id,
+            routes=routes,
+            own_routes=_flatten(own_only),
+            ipv4=ipv4,
+            address=self.ipv4.address,
+            shares=self.ipv4.shares,
+            beyond=self.ipv4.remote_subnets(),
+            forbidden=self._forbidden,
+            ipv4_addresses=self.ipv4.addresses(),
+            device_ipv4=self._device_ipv4,
+            legacy_ipv4=self._legacy.networks if self._device_ipv4 else (),
         )
 
 

@@ -30,8 +30,7 @@ MAX_INITIATORS = 1024
 class _Test(Struct, frozen=True):
     announcement: Announcement
     challenge: bytes
-    received: int
-    """WireGuard's counter for the initiator at the time of the announcement."""
+    received_bytes_before: int
     until: float
 
 
@@ -77,8 +76,12 @@ class Responder:
             return None
         del self._tests[key]
         knows_key = test.announcement.wireguard == key and key in stats
-        # The counter starts at 0 again when a tunnel is restarted.
-        has_accepted = knows_key and stats[key].received not in (0, test.received)
-        resets_peer = step.asks_for_reset and knows_key and not has_accepted and self._reset_limits.take(key, now)
+        # WireGuard's counter starts at 0 again when a tunnel is restarted.
+        has_accepted = knows_key and stats[key].received not in (0, test.received_bytes_before)
+        wants_reset = step.asks_for_reset and knows_key and not has_accepted
+        resets = self._reset_limits.take(key, now) if wants_reset else False
         has_arrived = None if arrived is None else step.index in arrived
-        return Report(step.index, has_arrived, knows_key, has_accepted, resets_peer, max(0, self._wall()))
+        wall = max(0, self._wall())
+        return Report(
+            step.index, has_arrived, knows_key=knows_key, has_accepted=has_accepted, has_reset_peer=resets, wall=wall
+        )

@@ -67,7 +67,7 @@ ROUTINE_KEEPALIVES = 2
 
 
 class Search(Struct):
-    """The attempts for a tunnel that has not answered yet."""
+    """The attempts for a tunnel that has not answered yet. A failed attempt makes it silent, until the search ends."""
 
     since: float
     """When the tunnel was created, or when the first packet was sent that got no answer."""
@@ -128,22 +128,19 @@ class Search(Struct):
     def is_answered(self, tunnel: PeerStats, last: PeerStats, now: float) -> bool:
         """Whether a handshake, or data in a session from before a sleep, ends the search. `last`: the previous poll."""
         has_data = tunnel.has_answered(last.received) and tunnel.received > last.received + 2 * KEEPALIVE_BYTES
-        return tunnel.age is not None and (
-            now - tunnel.age > self.suspected_at - HANDSHAKE_TOLERANCE or (self.is_passive and has_data)
-        )
+        has_new_handshake = tunnel.age is not None and now - tunnel.age > self.suspected_at - HANDSHAKE_TOLERANCE
+        return has_new_handshake or (self.is_passive and tunnel.age is not None and has_data)
 
 
 class EndpointSearches:
-    """The searches of one interface. Peers are identified by their WireGuard keys. Times are monotonic seconds."""
+    """The searches of one interface. `own` and all peers are WireGuard keys. Times are monotonic seconds."""
 
     def __init__(self, own: bytes, margin: TimeoutMargin[bytes]) -> None:
         self._own = own
-        """This node's WireGuard key."""
         self._margin = margin
         self._relayed: Container[bytes] = ()
         self.pending: dict[bytes, Search] = {}
-        self._stats: Mapping[bytes, PeerStats] = {}
-        """The counters at the last poll."""
+        self._last_stats: Mapping[bytes, PeerStats] = {}
         self._unanswered_since: dict[bytes, float] = {}
         self.force_ping: set[bytes] = set()
         """Peers that get pings after the next poll, whatever it shows, because other evidence puts them in doubt."""
@@ -233,13 +230,13 @@ class EndpointSearches:
         answered = self._end_answered(stats, now)
         self._busy_poll_at = inf
         for key, tunnel in stats.items():
-            last = self._stats.get(key)
+            last = self._last_stats.get(key)
             idle_bytes = KEEPALIVE_BYTES * (ROUTINE_KEEPALIVES + (keepalives.get(key, 0) if keepalives else 0))
             has_sent = False
             if last is not None and (tunnel.sent > last.sent + idle_bytes or key in used):
-                # The responder of a handshake leaves the retries to the initiator. Its own would cancel them.
-                is_relayed_handshake = key in self._relayed and key not in used and not has_session(tunnel)
-                has_sent = not is_relayed_handshake or tunnel.received == last.received
+                # The responder of a relayed handshake leaves the retries to the initiator. Its own would cancel them.
+                is_responder = key in self._relayed and not has_session(tunnel) and tunnel.received != last.received
+                has_sent = key in used or not is_responder
             if has_sent and not is_quiet:
                 self._busy_poll_at = now + BUSY_POLL
             if last is None or tunnel.has_answered(last.received):
@@ -249,22 +246,21 @@ class EndpointSearches:
             if key in self._relayed:
                 self._track_relayed_handshake(key, tunnel, key in used, now)
         self._unanswered_since = dict.fromkeys(sorted(self.force_ping & stats.keys()), now) | self._unanswered_since
-        self._stats, self.force_ping = stats, set()
+        self._last_stats, self.force_ping = stats, set()
         self._suspect_unanswered(now)
         return answered
 
     def _end_answered(self, stats: Mapping[bytes, PeerStats], now: float) -> list[bytes]:
         """End the searches of peers that have answered or are gone. Returns those that have answered."""
-        ended = [
-            key
-            for key, search in self.pending.items()
-            if key not in stats or search.is_answered(stats[key], self._stats.get(key, stats[key]), now)
-        ]
+        ended = []
+        for key, search in self.pending.items():
+            if key not in stats or search.is_answered(stats[key], self._last_stats.get(key, stats[key]), now):
+                ended.append(key)
+            elif now >= self._silent_at(key, search):
+                search.is_silent = True
         for key in ended:
             if self.pending.pop(key).unconfirmed:
                 self._long_timeout_until[key] = now + LONG_TIMEOUT_FOR
-        for key, search in self.pending.items():
-            search.is_silent |= now >= self._silent_at(key, search)
         return [key for key in ended if key in stats]
 
     def end_unused(self, used: Container[bytes], now: float) -> list[bytes]:
@@ -277,7 +273,7 @@ class EndpointSearches:
         return unused
 
     def _track_relayed_handshake(self, key: bytes, tunnel: PeerStats, is_used: bool, now: float) -> None:
-        search, last = self.pending.get(key), self._stats.get(key)
+        search, last = self.pending.get(key), self._last_stats.get(key)
         if search is not None and last is not None and tunnel.received > last.received:
             # The other end has started a handshake, which a retry would destroy.
             search.next_attempt_at = max(search.next_attempt_at, now + CONFIRM_TIMEOUT)
@@ -294,16 +290,17 @@ class EndpointSearches:
             has_long_timeout = now < self._long_timeout_until.get(key, -inf)
             timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if has_long_timeout else TUNNEL_SUSPECTED_AFTER
             due = since + timeout + self._margin_of(key)
-            can_ping = has_session(self._stats.get(key))
+            can_ping = has_session(self._last_stats.get(key))
             if now >= due:
                 search = Search(since, now, suspected_at=now, has_higher_key=self._own > key, unconfirmed=True)
                 search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._margin_of(key) or not can_ping else 0
                 self.pending[key] = search
-            elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER and (now == since or not self._relay_lag_of(key)):
+                continue
+            self._busy_poll_at = min(self._busy_poll_at, due)
+            is_first_ping = now == since
+            if can_ping and now < since + TUNNEL_SUSPECTED_AFTER and (is_first_ping or not self._relay_lag_of(key)):
                 self.to_ping += [key] * PINGS_PER_POLL
-                self._busy_poll_at = min(self._busy_poll_at, due, now + PING_INTERVAL)
-            else:
-                self._busy_poll_at = min(self._busy_poll_at, due)
+                self._busy_poll_at = min(self._busy_poll_at, now + PING_INTERVAL)
 
     @property
     def silent(self) -> dict[bytes, Search]:
@@ -315,7 +312,6 @@ class EndpointSearches:
         return self._busy_poll_at < inf
 
     def due(self, now: float) -> dict[bytes, Search]:
-        """The searches whose next attempt is due."""
         return {key: search for key, search in self.pending.items() if self._retry_at(key, search) <= now}
 
     def next_poll(self) -> float:

@@ -36,28 +36,28 @@ class PathMtuSearch:
         self.round_trip = 0.0
         """The round-trip time of small packets in seconds."""
         self._mtu = mtu
+        self._is_first_round = True
         self._next_step_at = -inf
-        """When to send the next packets or, after sending, when to evaluate the answers."""
+        """When to send the next round of probes or, after sending, when to evaluate the answers."""
         self._sent_at: float | None = None
         """When the packets were sent whose answers are awaited."""
         self._answered: set[int] = set()
         self._misses = 0
         """Rounds in a row without an answer at the current size. After one, all sizes are probed."""
-        self._is_confirming = False
-        """Whether this round only confirms the known size."""
+        self._is_routine_check = False
         self._got_no_answer = False
         """Whether not even a small probe was answered in the last round."""
         self._raise_at = inf
 
     @property
     def is_searching(self) -> bool:
-        return self._sent_at is not None or self._next_step_at == -inf
+        return self._sent_at is not None or self._is_first_round
 
     def restart(self) -> None:
-        """Measure again, because the path is used again or has changed."""
-        self._next_step_at = -inf
-        self._sent_at = None
-        self._misses, self._got_no_answer = int(self.size < self._mtu), False
+        """Measure again, because the path is used again or has changed. A reduced size counts as a first miss."""
+        self._is_first_round, self._next_step_at, self._sent_at = True, -inf, None
+        self._misses = 1 if self.size < self._mtu else 0
+        self._got_no_answer = False
         self.size = max(self.size, MIN_MTU)
 
     def take_due(self, schedule: Schedule) -> list[int]:
@@ -67,13 +67,15 @@ class PathMtuSearch:
             self._evaluate(now)
         if not schedule.is_due(self._next_step_at):
             return []
-        self._sent_at, self._is_confirming = now, not self._misses and self._next_step_at > -inf
+        self._is_routine_check = not self._is_first_round and not self._misses
+        self._is_first_round = False
+        self._sent_at = now
         self._next_step_at = now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
         is_outage = self._got_no_answer and self.size == self._mtu
         if (self._misses and not is_outage) or now >= self._raise_at:
             return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu, SMALL_PROBE]
-        return [self.size] if self._is_confirming else [self.size, SMALL_PROBE]
+        return [self.size] if self._is_routine_check else [self.size, SMALL_PROBE]
 
     def answered(self, size: int, sent_at: float) -> None:
         """Record a reply. A small probe counts only if it was sent after the large ones, which may just be queued."""
@@ -85,15 +87,15 @@ class PathMtuSearch:
         largest = max(self._answered, default=0)
         # An outage may have ended after the large packets were sent, and before a small packet was.
         may_be_outage = self._got_no_answer and largest == SMALL_PROBE
-        self._got_no_answer = largest == 0 and not self._is_confirming
-        if largest < self.size and (may_be_outage or self._misses < self._retries(largest)):
+        self._got_no_answer = not self._answered and not self._is_routine_check
+        may_retry = may_be_outage or self._misses < self._retries(largest)
+        if largest < self.size and may_retry:
             self._misses += 1
             return
         self._misses = 0
         self._next_step_at = now + CHECK_INTERVAL
-        if largest == 0:
-            # Not even a small packet was answered, so the size is not the reason.
-            return
+        if not self._answered:
+            return  # Not even a small packet got through, so the size is not the reason.
         if largest != self.size or now >= self._raise_at:
             self._raise_at = now + RAISE_INTERVAL if largest < self._mtu else inf
         self.size = largest

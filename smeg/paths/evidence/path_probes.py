@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from hashlib import blake2s
+from hmac import compare_digest
 from math import inf
 
 from msgspec import Struct
@@ -31,7 +32,8 @@ _REQUEST = b"?"
 _REPLY = b"!"
 _NONCE_BYTES = 8
 _MAC_BYTES = 16
-_SENDER_AT = len(_REQUEST) + _NONCE_BYTES
+_NONCE_AT = len(_REQUEST)
+_SENDER_AT = _NONCE_AT + _NONCE_BYTES
 _PADDING = bytes(MIN_MTU + MIN_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _MAC_BYTES)
 FIRST_INTERVAL = 0.25
 """Seconds between two probes at first."""
@@ -58,8 +60,14 @@ class _ProbedMember(Struct):
     observed: tuple[Endpoint, ...] = ()
     """Endpoints from which the member's own probes came. Some NATs use another port for each destination."""
     nonces: tuple[bytes, ...] = ()
-    """The random octets of the latest probes."""
     long_pause_at: float | None = None
+
+    def note_request_from(self, source: Endpoint) -> None:
+        """Probe soon, because the member may have begun to probe long after this node, whose probes are rare by now."""
+        if source not in self.observed:
+            self.observed = (*self.observed, source)[-MAX_OBSERVED:]
+            self.next_at = self.since  # That is in the past, so the new endpoint is probed at once.
+        self.next_at = min(self.next_at, self.sent_at + FIRST_INTERVAL)
 
 
 class PathProbes:
@@ -102,40 +110,36 @@ class PathProbes:
             if target.long_pause_at is not None and now >= target.long_pause_at:
                 target.next_at, target.long_pause_at = now + MAPPING_EXPIRY_PAUSE, None
             target.sent_at = now
-            target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
-            nonce = target.nonces[-1]
-            packet = self._seal(_REQUEST + nonce + _masked(self._public, member, nonce) + _PADDING, target.send_key)
+            nonce = self._entropy(_NONCE_BYTES)
+            target.nonces = (*target.nonces, nonce)[-MAX_NONCES:]
+            packet = _seal(_REQUEST + nonce + _masked(self._public, member, nonce) + _PADDING, target.send_key)
             probes += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
         return probes
 
     def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
         """Handle a packet. Returns the answer to it, if it needs one."""
         content = packet[len(MAGIC) : -_MAC_BYTES]
-        for member, target in self._members.items():
-            if packet == self._seal(content, target.receive_key) and self._may_use(member, source):
-                if content[:1] == _REQUEST:
-                    if source not in target.observed:
-                        target.observed = (*target.observed, source)[-MAX_OBSERVED:]
-                        target.next_at = target.since
-                    # The member may have begun to probe long after this node, whose probes are rare by now.
-                    target.next_at = min(target.next_at, target.sent_at + FIRST_INTERVAL)
-                    return self._seal(_REPLY + content[1:], target.send_key)
-                if content[1 : 1 + _NONCE_BYTES] in target.nonces:
-                    self.answered.setdefault(member, source)
-                return None
-        return self._answer_other_member(packet, content, source)
+        senders = (key for key, to in self._members.items() if compare_digest(packet, _seal(content, to.receive_key)))
+        member = next((key for key in senders if self._may_use(key, source)), None)
+        if member is None:
+            return self._answer_other_member(packet, content, source)
+        if content.startswith(_REQUEST):
+            self._members[member].note_request_from(source)
+            return _seal(_REPLY + content[_NONCE_AT:], self._members[member].send_key)
+        if content[_NONCE_AT:_SENDER_AT] in self._members[member].nonces:
+            self.answered.setdefault(member, source)
+        return None
 
     def _answer_other_member(self, packet: bytes, content: bytes, source: Endpoint) -> bytes | None:
         if not content.startswith(_REQUEST) or len(content) < _SENDER_AT + KEY_BYTES:
             return None
-        member = _masked(content[_SENDER_AT:][:KEY_BYTES], self._public, content[len(_REQUEST) : _SENDER_AT])
-        if not self._may_use(member, source):
-            return None
-        try:
-            send_key, receive_key = self._mac_keys(member)
-        except RemoteError:
-            return None
-        return self._seal(_REPLY + content[1:], send_key) if packet == self._seal(content, receive_key) else None
+        member = _masked(content[_SENDER_AT:][:KEY_BYTES], self._public, content[_NONCE_AT:_SENDER_AT])
+        if self._may_use(member, source):
+            with suppress(RemoteError):
+                send_key, receive_key = self._mac_keys(member)
+                if compare_digest(packet, _seal(content, receive_key)):
+                    return _seal(_REPLY + content[_NONCE_AT:], send_key)
+        return None
 
     def _mac_keys(self, member: bytes) -> tuple[bytes, bytes]:
         """The MAC keys for sending and for receiving. Raises `RemoteError`."""
@@ -143,13 +147,12 @@ class PathProbes:
         return send_key, possession_proof(self._own, member, MAGIC + self._public)
 
     def next_at(self) -> float:
-        """When the next probe is due."""
         waiting = (target.next_at for member, target in self._members.items() if member not in self.answered)
         return min(waiting, default=inf)
 
-    @staticmethod
-    def _seal(content: bytes, key: bytes) -> bytes:
-        return MAGIC + content + blake2s(content, key=key, digest_size=_MAC_BYTES).digest()
+
+def _seal(content: bytes, key: bytes) -> bytes:
+    return MAGIC + content + blake2s(content, key=key, digest_size=_MAC_BYTES).digest()
 
 
 def _masked(sender: bytes, receiver: bytes, nonce: bytes) -> bytes:

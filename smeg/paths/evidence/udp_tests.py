@@ -51,11 +51,9 @@ KEEPALIVE_DELAYS = (0.05, 0.2, 1.0)
 
 
 class _UdpRetry(Struct):
-    """The attempts to use UDP again with one member."""
-
     next_at: float
     interval: float = RETRY_INTERVAL
-    answered_at: float | None = None
+    udp_works_since: float | None = None
     failures: Backoff = field(default_factory=lambda: Backoff(None, 2 * RETRY_INTERVAL, LONGEST_RETRY_INTERVAL, inf))
 
 
@@ -68,13 +66,11 @@ class UdpTests:
         self._wall = wall
         self._margin = margin
         self.udp_blocked = False
-        """Whether no member answers by UDP."""
         self.last_answer_at = -inf
         """When a member has last answered a handshake or a test packet by UDP."""
         self._new_until: float | None = None
-        """None once any member has answered."""
-        self._awaited_since: float | None = None
-        """Since when any answer has been awaited."""
+        """Until when the interface is new. None while it is not open yet, and once any member has answered."""
+        self._waiting_since: float | None = None
         self._test_all_endpoints_at = inf
         self._silent: AbstractSet[bytes] = frozenset()
         """The WireGuard keys of the silent tunnels that have already triggered a test."""
@@ -93,32 +89,33 @@ class UdpTests:
         return self._new_until is not None and now < self._new_until
 
     def handshake_started(self, now: float) -> None:
-        if self.is_new(now) and self._awaited_since is None:
-            self._awaited_since = now
+        if self.is_new(now) and self._waiting_since is None:
+            self._waiting_since = now
             self._test_all_endpoints_at = now + TEST_ALL_ENDPOINTS_AFTER
 
     def handshake_completed(self, at: float) -> None:
         """The latest handshake by UDP was at this time."""
         self.last_answer_at = max(self.last_answer_at, at)
-        if self._new_until is not None or (self._awaited_since is not None and at > self._awaited_since):
+        is_awaited = self._waiting_since is not None and at > self._waiting_since
+        if is_awaited or self._new_until is not None:
             self._mark_udp_working()
 
     def _mark_udp_working(self) -> None:
         self.udp_blocked = False
-        self._new_until = self._awaited_since = None
+        self._new_until = self._waiting_since = None
         self._test_all_endpoints_at = inf
 
     def update(self, now: float) -> None:
         self.udp_blocked = now >= self._blocked_at()
 
     def _blocked_at(self) -> float:
-        return inf if self._awaited_since is None else self._awaited_since + ANSWER_TIMEOUT + self._margin.least
+        return inf if self._waiting_since is None else self._waiting_since + ANSWER_TIMEOUT + self._margin.least
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
         before, self._tcp_members = self._tcp_members, frozenset(members)
         for key in self._retries.keys() - (before & self._tcp_members):
-            answered_at = self._retries[key].answered_at
-            if answered_at is None or now - answered_at >= STABLE_AFTER:
+            works_since = self._retries[key].udp_works_since
+            if works_since is None or now - works_since >= STABLE_AFTER:
                 del self._retries[key]
         for key in self._tcp_members - before:
             if (earlier := self._retries.get(key)) is None:
@@ -138,22 +135,32 @@ class UdpTests:
         self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
     ) -> dict[NodeKey, bytes]:
         """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
-        # Direct paths that have never worked say nothing about UDP, and neither do tunnels over TCP.
-        unproven = {key for key in view.direct_candidates if view.agreed_hops.get(key) != key}
-        ignored = (view.members.get(key) for key in unproven | self._tcp_members)
-        silent = silent - {member.certified.wireguard for member in ignored if member is not None}
         tested = self._take_due_retries(view, now)
         if now >= self._test_all_endpoints_at:
             # A member may be silent only because the first of its endpoints is dead.
             self._test_all_endpoints_at = inf
             peers = self._testable_peers(view, frozenset(), stats)
             tested += [key for key in peers if len(view.members[key].direct_endpoints) > 1][:MEMBERS_TESTED]
-        elif self._try_begin_test(silent, now):
+            return self._build_packets(tested, view)
+        silent = silent - self._inconclusive_tunnels(view)
+        had_failures = self.udp_blocked or bool(self._silent)
+        if had_failures and not silent and not self._tcp_members:
+            self._mark_udp_working()
+        self._silent &= silent
+        if silent - self._silent and self._waiting_since is None:
+            self._silent, self._waiting_since = silent, now
             tested += self._testable_peers(view, silent, stats)[:MEMBERS_TESTED]
             # A laptop that comes home reaches its server only at the server's other endpoint.
             members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
             tested += [each.key for each in members_of_silent if len(each.direct_endpoints) > 1][:MEMBERS_TESTED]
         return self._build_packets(tested, view)
+
+    def _inconclusive_tunnels(self, view: View) -> set[bytes]:
+        """The tunnels whose silence says nothing about UDP: those over TCP, and those still being hole punched,
+        so that the negotiated next hop is not yet the member itself."""
+        being_punched = {key for key in view.direct_candidates if view.agreed_hops.get(key) != key}
+        members = (view.members.get(key) for key in being_punched | self._tcp_members)
+        return {member.certified.wireguard for member in members if member is not None}
 
     def _build_packets(self, tested: list[NodeKey], view: View) -> dict[NodeKey, bytes]:
         members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
@@ -169,11 +176,11 @@ class UdpTests:
     def _take_due_retries(self, view: View, now: float) -> list[NodeKey]:
         due = []
         for key, retry in self._retries.items():
-            if retry.answered_at is None and now >= retry.next_at:
+            if retry.udp_works_since is None and now >= retry.next_at:
                 retry.next_at = now + retry.interval
                 if view.state_of(key).agreement.is_udp_mtu_low:
-                    # Small packets are known to pass, and a test packet would briefly pull the other end off TCP.
-                    retry.answered_at = now
+                    # Only large packets are lost on this path, and a test would briefly pull the other end off TCP.
+                    retry.udp_works_since = now
                 else:
                     due.append(key)
         return due
@@ -181,16 +188,6 @@ class UdpTests:
     def sent_to(self, member: NodeKey, now: float) -> None:
         """A test packet was sent, so keepalives have to follow."""
         self._keepalives_at[member] = [now + delay for delay in KEEPALIVE_DELAYS]
-
-    def _try_begin_test(self, silent: AbstractSet[bytes], now: float) -> bool:
-        """Begin a test if another tunnel has fallen silent and no test is running. It fails if there is no peer."""
-        if not silent and not self._tcp_members and (self.udp_blocked or self._silent):
-            self._mark_udp_working()
-        self._silent &= silent
-        if silent <= self._silent or self._awaited_since is not None:
-            return False
-        self._silent, self._awaited_since = silent, now
-        return True
 
     def _testable_peers(
         self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats]
@@ -212,7 +209,7 @@ class UdpTests:
             self.last_answer_at = now
             del self._test_entropy[member]
             if member in self._tcp_members:
-                self._retries[member].answered_at = now
+                self._retries[member].udp_works_since = now
         return member
 
     def take_follow_ups(
@@ -237,10 +234,10 @@ class UdpTests:
     @property
     def answering_by_udp(self) -> frozenset[NodeKey]:
         """Members that are reached over TCP, although their WireGuard answers small packets by UDP."""
-        return frozenset(key for key in self._tcp_members if self._retries[key].answered_at is not None)
+        return frozenset(key for key in self._tcp_members if self._retries[key].udp_works_since is not None)
 
     def next_poll(self) -> float:
         """When these tests need the next poll of WireGuard, or `inf`."""
-        retries = (retry.next_at for retry in self._retries.values() if retry.answered_at is None)
+        retries = (retry.next_at for retry in self._retries.values() if retry.udp_works_since is None)
         follow_ups = (times[0] for times in self._keepalives_at.values())
         return min(self._test_all_endpoints_at, inf if self.udp_blocked else self._blocked_at(), *retries, *follow_ups)

@@ -29,20 +29,21 @@ def with_older_members(
     agreed: Mapping[NodeKey, NodeKey],
     hole_punched: Iterable[NodeKey],
 ) -> Hops:
-    """Adds the paths to the members whose packets have to be `decrypted` by relays. `hops` has those to all others."""
+    """Add to `hops` the paths to `decrypted`, the members whose packets relays must decrypt. See `older_hops`."""
     old = older_hops(own, members, pruned, agreed, hole_punched)
     if own.key in decrypted:
         return old
     to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
     for key in decrypted - pruned:
         hop = old.via(key)
-        if hop is not None and hop != key and not members.rings.is_peer(key):
-            last = _last_relay(own, members[key], members, pruned)
-            hop = last if last not in decrypted else old.via(last)
+        is_relayed_client = hop not in (None, key) and not members.rings.is_peer(key)
+        if is_relayed_client:
+            last_relay = _last_relay(own, members[key], members, pruned)
+            hop = old.via(last_relay) if last_relay in decrypted else last_relay
         if hop is not None:
             to[key] = hop
     relayed = {key: relay for key, relay in hops.relayed.items() if key not in decrypted}
-    return Hops((hops.neighbours - decrypted) | old.neighbours, to, None, relayed)
+    return Hops(neighbours=(hops.neighbours - decrypted) | old.neighbours, to=to, relayed=relayed)
 
 
 def older_hops(
@@ -52,18 +53,19 @@ def older_hops(
     agreed: Mapping[NodeKey, NodeKey],
     hole_punched: Iterable[NodeKey] = (),
 ) -> Hops:
-    """The next hop to each member, if relays decrypt everything. A tunnel that a client has `agreed` on with a peer
-    also carries what this peer relays, because the client's record will soon list the peer."""
+    """The next hop to each member, if relays decrypt everything. `agreed` has the next hops that two ends have
+    negotiated, which override the usual ones. A tunnel that a client has negotiated with a peer also carries what this
+    peer relays, because the client's record will soon list the peer."""
     if own.role is Role.CLIENT:
-        derived = _hops_of_client(own, members, pruned, direct_peers(agreed, members))
+        usual = _hops_of_client(own, members, pruned, direct_peers(agreed, members))
     else:
-        derived = _hops_of_peer(own.key, members, pruned)
-    extra = {key for key in hole_punched if key in members}
-    neighbours = frozenset(derived.neighbours | extra)
-    others = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in derived.to or key == hop)}
+        usual = _hops_of_peer(own.key, members, pruned)
+    neighbours = frozenset(usual.neighbours | {key for key in hole_punched if key in members})
+    negotiated = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in usual.to or key == hop)}
     # If a relay is itself reached through another member, so are all its clients.
-    indirect = {key: others[hop] for key, hop in derived.to.items() if hop in others and hop != others[hop]}
-    return Hops(neighbours, {**derived.to, **indirect, **others}, derived.default)
+    detours = {key: hop for key, hop in negotiated.items() if hop != key}
+    to = {key: detours.get(hop, hop) for key, hop in usual.to.items()}
+    return Hops(neighbours, to | negotiated, default=usual.default)
 
 
 def _hops_of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:
@@ -75,7 +77,8 @@ def _hops_of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) 
             continue
         if key not in pruned:
             to[key] = key if relays.carries_packets_of(own) else relays.relay
-        if relays.carries_packets_of(own) or own == relays.standby:
+        is_backup_relay = own == relays.standby
+        if relays.carries_packets_of(own) or is_backup_relay:
             neighbours.add(key)
     return Hops(neighbours, to)
 
@@ -93,18 +96,14 @@ def _hops_of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey],
         shared = _common_relay(own_relays, their_relays) if their_relays is not None else None
         if shared not in (None, own_relays.relay):
             to[key] = shared
-    return Hops(own_relays.all(), to, own_relays.relay)
+    return Hops(own_relays.all(), to, default=own_relays.relay)
 
 
-def _common_relay(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | None:
+def _common_relay(own: ClientRelays, theirs: ClientRelays) -> NodeKey | None:
     """The only relay between two clients. There is one if the relay of one client also has a tunnel that carries
     packets of the other. If that is so for the relays of both, both ends use the one with the lower key."""
-    common = [
-        peer
-        for peer in {own_relays.relay, their_relays.relay}
-        if own_relays.carries_packets_of(peer) and their_relays.carries_packets_of(peer)
-    ]
-    return min(common, default=None)
+    usable_here = [peer for peer in {own.relay, theirs.relay} if own.carries_packets_of(peer)]
+    return min(filter(theirs.carries_packets_of, usable_here), default=None)
 
 
 def _last_relay(own: Member, client: Member, members: Members, pruned: AbstractSet[NodeKey]) -> NodeKey:
