@@ -161,6 +161,6 @@ class Outbox:
 
     def resolve(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """Resolve the endpoints to IP addresses, without this daemon's own socket."""
-        resolved = self._resolver.in_order(endpoints, now)
+        resolved = self._resolver.routable_first(endpoints, now)
         port = self.transport.port
         return tuple(each for each in resolved if each.port != port or not self._resolver.is_own(each.host, now))

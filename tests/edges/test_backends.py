@@ -18,7 +18,8 @@ import pytest
 
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.underlay.addresses import MESH_PREFIX, has_route, local_addresses, resolve
+from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.underlay.addresses import has_route, local_addresses, resolve
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
 from tests.edges import backend_conformance

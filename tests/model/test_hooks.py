@@ -14,7 +14,8 @@ from hypothesis import strategies as st
 
 from actors.node.config_file import read_config
 from smeg.edges.system.command_sequence import MAX_OUTPUT
-from smeg.edges.system.hook_run import HookRun, check_trusted
+from smeg.edges.system.config_source import check_trusted
+from smeg.edges.system.hook_run import HookRun
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Command, Hook, HookPolicy, Hooks, parse_command
 from tests.helpers.builders import QUICK

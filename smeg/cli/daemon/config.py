@@ -16,8 +16,8 @@ from smeg.cli.settings import CliSettings
 from smeg.config.writing import commented_template
 from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.serving.known_meshes import known_meshes
+from smeg.edges.system.config_source import check_trusted
 from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
-from smeg.edges.system.hook_run import check_trusted
 from smeg.edges.system.user_files import PUBLIC, new_file, read_text
 from smeg.errors import LocalError
 from smeg.steps import configuring

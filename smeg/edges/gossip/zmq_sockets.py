@@ -51,6 +51,7 @@ class Limits(Struct, frozen=True):
     send_queue: int = 512
     receive_queue: int = 32
     """Unread messages that libzmq keeps, so at most 2 MiB. Further messages wait in the kernel and at the sender."""
+
     non_member_handshakes_rate: float = 20.0
     non_member_handshakes_burst: float = 40.0
     non_member_messages_rate: float = 2.0
@@ -67,6 +68,7 @@ class Limits(Struct, frozen=True):
     tunnel_bytes_rate: float = 32 * 1024 * 1024.0
     tunnel_bytes_burst: float = 32 * 1024 * 1024.0
     """Bytes of one member's messages that carry WireGuard packets."""
+
     non_member_lifetime: float = 60.0
     """The maximum lifetime of a non-member connection."""
     min_first_message_wait: float = 5.0
@@ -75,6 +77,7 @@ class Limits(Struct, frozen=True):
     """Connections without a first message, per source address. Beyond this, the oldest is closed."""
     max_undelivered: int = 14 * 1024 * 1024
     """Bytes that libzmq may buffer for one connection on top of a full receive queue. Beyond this, it is closed."""
+
     min_handshake: float = 3.0
     """The minimum timeout of an outbound handshake (`handshake_timeout`)."""
     max_handshake: float = 30.0
@@ -100,10 +103,11 @@ class Limits(Struct, frozen=True):
     """Time for which no connections are accepted after the file descriptors ran out."""
 
     def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
-        """Seconds from an outbound TCP connect to the end of the handshake or, after that, to the hello's reply."""
-        minimum = self.min_hello_reply_wait if handshake_done else self.min_handshake
-        round_trips = HANDSHAKE_RTTS + 1 if handshake_done else HANDSHAKE_RTTS
-        return max(minimum, min(self.max_handshake, rtt.time_for(round_trips)))
+        """Seconds from an outbound TCP connect to the end of the next phase: the CURVE handshake or, once that is done,
+        the reply to this node's first message, the hello."""
+        if handshake_done:
+            return max(self.min_hello_reply_wait, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS + 1)))
+        return max(self.min_handshake, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
 
     def first_message_timeout(self, rtt: RoundTrip) -> float:
         """Seconds from accepting a connection to its first message."""
@@ -147,8 +151,7 @@ def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
     socket.setsockopt(zmq.RCVHWM, limits.receive_queue)
     socket.setsockopt(zmq.HANDSHAKE_IVL, milliseconds(limits.max_handshake))
     socket.setsockopt(zmq.BACKLOG, _BACKLOG)
-    # The code point is in the upper six bits.
-    socket.setsockopt(zmq.TOS, GOSSIP_DSCP << 2)
+    socket.setsockopt(zmq.TOS, GOSSIP_DSCP << 2)  # The code point is in the upper six bits.
     set_keepalive(socket, limits)
     socket.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(curve))
     socket.setsockopt(zmq.CURVE_SECRETKEY, curve.reveal())

@@ -33,10 +33,12 @@ from smeg.model.host_setup.kernel_routing import (
 )
 from smeg.problems.host import EXIT_DIVERTED
 
+_Address = IPv4Interface | IPv6Interface
+
 
 def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts:
     """Read the host's network state, with the routes to `networks` but without the sysctls. Raises `LocalError`."""
-    addresses: defaultdict[int, list[IPv4Interface | IPv6Interface]] = defaultdict(list)
+    addresses: defaultdict[int, list[_Address]] = defaultdict(list)
     for index, address in ip.all_addresses():
         # Each container has an interface with only a link-local address, and they come and go all the time.
         if address.version == 4 or not address.is_link_local:
@@ -45,23 +47,14 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_CHECKED, *map(ip_network, resolvers)})
     default_like = [route for route in routes if route.is_default_like and route.kind == "unicast" and not route.is_own]
     defaults = [route for route in default_like if not route.prefix.prefixlen]
-    links, mesh_addresses, mesh_indexes, bridges = [], [], {}, {}
-    for index, name in socket.if_nameindex():
-        default_families = frozenset(route.prefix.version for route in defaults if route.interface == name)
-        if name.startswith(MESH_PREFIX):
-            mesh_addresses += [each.ip for each in addresses[index]]
-            mesh_indexes[name] = index
-        elif name not in ("lo", SINK_INTERFACE) and is_quotable(name) and (addresses[index] or default_families):
-            # A bridge with a default route is an uplink, whatever its ports look like.
-            is_for_containers = not default_families and is_container_bridge(name)
-            links.append(HostLink(name, tuple(addresses[index]), default_families, is_tunnel(name), is_for_containers))
-            if is_for_containers:
-                bridges[index] = name
-    on_mesh_links = ((index, each) for index in mesh_indexes.values() for each in addresses[index])
+    indexes = {name: index for index, name in socket.if_nameindex()}
+    links = [link for name, index in indexes.items() if (link := _underlay_link(name, addresses[index], defaults))]
+    mesh_indexes = {name: index for name, index in indexes.items() if name.startswith(MESH_PREFIX)}
+    on_mesh_links = [(index, each) for index in mesh_indexes.values() for each in addresses[index]]
     gateways = (route.gateway for route in defaults if route.gateway is not None)
     return HostFacts(
         links=tuple(links),
-        mesh_addresses=tuple(mesh_addresses),
+        mesh_addresses=tuple(each.ip for _, each in on_mesh_links),
         mesh_indexes=mesh_indexes,
         ipv4_routes=tuple(routed_ipv4(routes)),
         routes=tuple(routes),
@@ -69,32 +62,45 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         servers=(*gateways, *nameservers()),
         first_ephemeral_port=first_ephemeral_port(),
         user=os.geteuid(),
-        foreign_rules={family: _summarize_rules(ip.foreign_rules(family), default_like, family) for family in (4, 6)},
+        foreign_rules={family: _summarize(ip.foreign_rules(family), default_like, family) for family in (4, 6)},
         mesh_ipv6=tuple((index, each.ip) for index, each in on_mesh_links if isinstance(each, IPv6Interface)),
         outside_ipv6=outside_ipv6(),
         ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in mesh_indexes.values()),
-        container_bridges=bridges,
+        container_bridges={indexes[link.name]: link.name for link in links if link.is_for_containers},
     )
 
 
-def _summarize_rules(
-    listed: list[ForeignRule] | None, default_like: list[ListedRoute], family: int
-) -> ForeignRuleSummary:
+def _underlay_link(name: str, addresses: list[_Address], defaults: list[ListedRoute]) -> HostLink | None:
+    """None for an interface that is unused, is loopback or smegmesh's own, or has a name that `nft` cannot quote."""
+    default_families = frozenset(route.prefix.version for route in defaults if route.interface == name)
+    is_in_use = bool(addresses or default_families)
+    is_internal = name in ("lo", SINK_INTERFACE) or name.startswith(MESH_PREFIX)
+    if not is_in_use or is_internal or not is_quotable(name):
+        return None
+    # A bridge with a default route is an uplink, whatever its ports look like.
+    is_for_containers = not default_families and is_container_bridge(name)
+    return HostLink(name, tuple(addresses), default_families, is_tunnel(name), is_for_containers)
+
+
+def _summarize(listed: list[ForeignRule] | None, default_like: list[ListedRoute], family: int) -> ForeignRuleSummary:
     """Summarize the foreign rules of one IP version, and find a *diversion*: a rule that captures all traffic, as a
     full-tunnel VPN's does. `default_like` are the foreign default routes, including split ones such as 0.0.0.0/1."""
     if listed is None:
         return ForeignRuleSummary()
     catch_all = [rule for rule in listed if rule.is_catch_all]
     local_priority = next((rule.priority for rule in catch_all if rule.table == LOCAL_TABLE), 0)
-    interfaces = {route.table: route.interface for route in reversed(default_like) if route.prefix.version == family}
-    # The first rule that leads every packet to a default route, or to the main table.
-    first = next((rule for rule in catch_all if rule.table == MAIN_TABLE or rule.table in interfaces), None)
+    uplinks = {route.table: route.interface for route in reversed(default_like) if route.prefix.version == family}
+    # No packet gets past the first rule that leads to a table with an uplink, or to the main table.
+    final_rule = next((rule for rule in catch_all if rule.table == MAIN_TABLE or rule.table in uplinks), None)
     diversion = None
-    # A rule for the main table is a diversion, too, if it precedes smegmesh's rules for shared subnets.
-    if first and first.table in interfaces and (first.table != MAIN_TABLE or first.priority < INTERFACE_RULES.stop):
-        name = interfaces[first.table]
-        diversion = FullTunnelRule(first.priority, first.table, name, is_tunnel(name))
-    return ForeignRuleSummary(local_priority, first is not None, diversion, tuple(listed))
+    if final_rule is not None and final_rule.table in uplinks:
+        # A rule for the main table is a diversion, too, if it precedes smegmesh's rules for shared subnets.
+        is_before_own_rules = final_rule.priority < INTERFACE_RULES.stop
+        if final_rule.table != MAIN_TABLE or is_before_own_rules:
+            uplink = uplinks[final_rule.table]
+            diversion = FullTunnelRule(final_rule.priority, final_rule.table, uplink, is_tunnel(uplink))
+    has_main_rule = final_rule is not None
+    return ForeignRuleSummary(local_priority, has_main_rule, diversion, tuple(listed))
 
 
 def check_no_other_vpn() -> None:

@@ -68,10 +68,9 @@ class OwnedTables:
 
     def _load(self, table: str, current: Filter | None, wanted: Filter, removal: str) -> str:
         """Update only the set elements if possible, or else replace the table. Returns an error message, or ""."""
-        if current is not None and (update := changed_elements(table, current, wanted)):
-            error = self._run(update)
-            if not error:
-                return ""
+        update = changed_elements(table, current, wanted) if current is not None else ""
+        if update and self._run(update) == "":
+            return ""
         return self._run(f"{removal}table inet {table} {{\n  flags owner\n{table_body(wanted)}}}\n")
 
     def _forget_lost_tables(self) -> None:

@@ -1,7 +1,8 @@
 """Reconciles the host with its desired state (`HostPlan`), in an order that never lets a packet pass unfiltered:
 
 1. Forwarding that is no longer needed is disabled, while the old nftables table still filters it.
-2. The main nftables table is loaded. If it has a kill switch, that is also saved for the next boot.
+2. The main nftables table (`packet_path`) is loaded, if needed with an *owned* copy (`flags owner`), which a firewall
+   reload cannot flush. If the table has a kill switch, that is also saved for the next boot.
 3. Addresses, routes and policy routing rules are set.
 4. Forwarding is enabled, and foreign firewalls are opened; for subnets and exit nodes only if step 2 has succeeded.
 """
@@ -66,23 +67,26 @@ class HostReconciler:
     ) -> ApplyResult:
         """Run the four steps, for the mesh `interfaces` that this daemon has or had. If the main table cannot be
         loaded, steps 3 and 4 use the fallback plan. Foreign firewalls are changed only if `opens_firewalls`."""
-        sysctl_problem = self._sysctls.restore(plan.sysctls)
-        error = self.tables.ensure_main_table(plan.packet_path, interfaces)
+        sysctl_problem = self._sysctls.restore(plan.sysctls)  # Step 1.
+        error = self.tables.ensure_main_table(wanted=plan.packet_path, interfaces=interfaces)  # Step 2.
         boot_problem = self._save_for_boot(plan.at_boot)
         if error:
             plan = build_fallback_plan()
             sysctl_problem = self._sysctls.restore(plan.sysctls)
-        routing_problems = self._routing.apply(plan, interfaces)
-        sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.persistent_sysctls) or sysctl_problem
+        routing_problems = self._routing.apply(plan, interfaces)  # Step 3.
+        sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.persistent_sysctls) or sysctl_problem  # Step 4.
+        has_unwanted_kill_switch = bool(error) and not plan.has_kill_switch and tables.has_kill_switch()
+        sysctls = self._sysctls.read(_interface_names(facts))
+        blocked_openings = self._firewalls.ensure(plan.openings, interfaces, manage=opens_firewalls)
         return ApplyResult(
             table_error=error,
-            kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),
-            owned_table_error=self.tables.owned.error,  # Why the owned copies (`flags owner`) are missing.
+            kill_switch_remains=has_unwanted_kill_switch,
+            owned_table_error=self.tables.owned.error,
             boot_problem=boot_problem,
             routing_problems=routing_problems,
             sysctl_problem=sysctl_problem,
-            sysctls=self._sysctls.read(_interface_names(facts)),
-            blocked_openings=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),
+            sysctls=sysctls,
+            blocked_openings=blocked_openings,
             firewall_failures=tuple(self._firewalls.failures),
         )
 
@@ -91,9 +95,8 @@ class HostReconciler:
             if wanted is None and self._boot_file.exists():
                 remove_file(self._boot_file)
             elif wanted is not None and (wanted != self._saved_for_boot or not self._boot_file.exists()):
-                write_file(
-                    self._boot_file, replacement_script("inet", TABLE, table_body(wanted)).encode(), PRIVATE_FILE
-                )
+                script = replacement_script("inet", TABLE, table_body(wanted))
+                write_file(self._boot_file, script.encode(), PRIVATE_FILE)
         except LocalError as error:
             return error.problem
         self._saved_for_boot = wanted

@@ -61,6 +61,7 @@ class RouteCheck:
     def __init__(self) -> None:
         self.problems: list[Problem] = []
         self._recent_results: deque[list[Problem]] = deque([[]] * CONFIRMATIONS, maxlen=CONFIRMATIONS)
+        self._has_unconfirmed_finding = False
         self._layout: Layout | None = None
         self._tunnels: TunnelPackets = {}
         self._lookup_failed = False
@@ -69,20 +70,21 @@ class RouteCheck:
     @property
     def needs_layout_at(self) -> float | None:
         """When a new snapshot is needed to confirm a finding. None if no finding is unconfirmed."""
-        return None if self.problems == self._recent_results[-1] else self._paused_until
+        return self._paused_until if self._has_unconfirmed_finding else None
 
     def act(self, layout: Layout, tunnels: TunnelPackets, schedule: Schedule) -> None:
         """Check a new or changed snapshot, at most once per `PAUSE_SECONDS`. `tunnels` are sample WireGuard packets."""
         if layout is self._layout:
-            return
-        is_stable = self.needs_layout_at is None and not self._lookup_failed
-        if is_stable and (layout, tunnels) == (self._layout, self._tunnels):
+            return  # A snapshot counts only once. A confirmation needs a new one, even if it is equal.
+        is_settled = not self._has_unconfirmed_finding and not self._lookup_failed
+        if is_settled and layout == self._layout and tunnels == self._tunnels:
             self._layout = layout
         elif schedule.is_due(self._paused_until):
             self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + PAUSE_SECONDS
             latest = self._check(layout, tunnels)
             self._recent_results.append(latest)
             self.problems = [each for each in latest if all(each in result for result in self._recent_results)]
+            self._has_unconfirmed_finding = self.problems != latest
 
     def _check(self, layout: Layout, tunnels: TunnelPackets) -> list[Problem]:
         self._lookup_failed = False

@@ -13,8 +13,10 @@ import errno
 import os
 import re
 from collections.abc import Callable, Container, Iterable
+from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
+from typing import NamedTuple
 
 import orjson
 
@@ -31,6 +33,7 @@ from smeg.problems.interfaces import NO_PERMISSION
 FILE = "sysctls.json"
 _NET = Path("/proc/sys/net")
 _BOOT_ID = "/proc/sys/kernel/random/boot_id"
+_IPV6_FORWARDING = GLOBAL_FORWARDING[6]
 _PER_INTERFACE = (
     "ipv4/conf/{}/forwarding",
     "ipv4/conf/{}/rp_filter",
@@ -38,7 +41,7 @@ _PER_INTERFACE = (
     "ipv6/conf/{}/force_forwarding",
     "ipv6/conf/{}/accept_ra",
 )
-_MANAGED_SYSCTL = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORWARDING[6], *_PER_INTERFACE)))
+_MANAGED_SYSCTL = re.compile("|".join(each.format("[^/]+") for each in (_IPV6_FORWARDING, *_PER_INTERFACE)))
 """An allowlist for the names in the file, which a less privileged daemon may have written."""
 _ON = "1"
 _BORROWED = "2"
@@ -50,31 +53,25 @@ class SysctlManager:
     """Tracks the sysctls that smegmesh has changed, by their path below /proc/sys/net. `folder` is the state folder."""
 
     def __init__(self, folder: Path, changed: ChangeCallback) -> None:
-        self._file = folder / FILE
-        tmpfs_folder = TMPFS_FOLDER if is_daemon_user(os.geteuid()) else "/run"
-        self._tmpfs_file = Path(tmpfs_folder, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
+        self._store = _Store(folder)
         self._on_change = changed
-        self._originals, self._has_borrowed = self._load()
-        """The former values of the changed sysctls, in order of change, and whether `_BORROWED` was written. Release
-        1.3 wrote 1, so without this flag a 1 need not be the owner's."""
-        self._saved = dict(self._originals), self._has_borrowed
+        self._originals = dict(self._store.saved.originals)
+        self._has_borrowed = self._store.saved.has_borrowed
         self._last_wanted: Sysctls = {}
 
     @staticmethod
     def read(interfaces: Iterable[str]) -> dict[str, str]:
-        """The present values for the whole host and for these interfaces, as far as the kernel has them."""
+        """The present values for the host and these interfaces, if the kernel has them. A borrowed 2 reads as 1."""
         names = (each.format(name) for name in ("all", "default", *interfaces) for each in _PER_INTERFACE)
-        found = {name: value for name in (GLOBAL_FORWARDING[6], *names) if (value := read_kernel_file(_NET / name))}
-        return found | {GLOBAL_FORWARDING[6]: _ON} if found.get(GLOBAL_FORWARDING[6]) == _BORROWED else found
+        found = {name: value for name in (_IPV6_FORWARDING, *names) if (value := read_kernel_file(_NET / name))}
+        return found | {_IPV6_FORWARDING: _ON} if found.get(_IPV6_FORWARDING) == _BORROWED else found
 
     def update_baseline(self, interfaces: Iterable[str]) -> Sysctls:
         """Note any changes by the host's owner, and return the values that the sysctls would have without smegmesh."""
         present = self.read(interfaces)
         if present.get(GLOBAL_FORWARDING[4]) == _ON:
             # The owner has turned on IPv4 forwarding for all interfaces since.
-            self._never_restore(
-                name for name in self._originals if name.startswith("ipv4/") and name.endswith("/forwarding")
-            )
+            self._forget(name for name in self._originals if name.startswith("ipv4/") and name.endswith("/forwarding"))
         self._adopt_owners_forwarding()
         return present | {name: value for name, value in self._originals.items() if name in present}
 
@@ -84,7 +81,7 @@ class SysctlManager:
         try:
             for name in [each for each in reversed(self._originals) if each not in wanted]:
                 self._write(name, self._originals[name], is_repair=False)
-                self._never_restore([name])
+                self._forget([name])
             self._save()
         except LocalError as error:
             return error.problem
@@ -94,15 +91,15 @@ class SysctlManager:
         """Set these values. Those in `permanent` will not be restored."""
         problems = []
         self._adopt_owners_forwarding()
-        self._never_restore(name for name in self._originals if name in permanent)
-        if GLOBAL_FORWARDING[6] in wanted and GLOBAL_FORWARDING[6] not in permanent:
-            wanted = {**wanted, GLOBAL_FORWARDING[6]: _BORROWED}
+        self._forget(name for name in self._originals if name in permanent)
+        if _IPV6_FORWARDING in wanted and _IPV6_FORWARDING not in permanent:
+            wanted = {**wanted, _IPV6_FORWARDING: _BORROWED}
         for name, value in wanted.items():
             try:
                 if name not in permanent:
                     self._save_original(name, value)
                 self._write(name, value, is_repair=self._last_wanted.get(name) == value)
-                if (name, value) == (GLOBAL_FORWARDING[6], _BORROWED):
+                if (name, value) == (_IPV6_FORWARDING, _BORROWED):
                     self._has_borrowed = True
                     self._save()
             except LocalError as error:
@@ -113,10 +110,8 @@ class SysctlManager:
     def _adopt_owners_forwarding(self) -> None:
         """If the owner has enabled global IPv6 forwarding since it was borrowed, never restore it. Nor restore
         `accept_ra`, whose former value would cost the host its default route."""
-        if self._has_borrowed and read_kernel_file(_NET / GLOBAL_FORWARDING[6]) == _ON:
-            self._never_restore(
-                name for name in self._originals if name == GLOBAL_FORWARDING[6] or name.endswith("/accept_ra")
-            )
+        if self._has_borrowed and read_kernel_file(_NET / _IPV6_FORWARDING) == _ON:
+            self._forget(name for name in self._originals if name == _IPV6_FORWARDING or name.endswith("/accept_ra"))
 
     def _save_original(self, name: str, value: str) -> None:
         """Save the current value to disk, before it is changed to `value`. Raises `LocalError`."""
@@ -143,26 +138,44 @@ class SysctlManager:
             raise NO_PERMISSION.error(message, remedy, setting=_container_option(name, value)) from error
         self._on_change(name, present, value, is_repair)
 
-    def _never_restore(self, names: Iterable[str]) -> None:
+    def _forget(self, names: Iterable[str]) -> None:
         for name in list(names):
             del self._originals[name]
-        self._has_borrowed &= GLOBAL_FORWARDING[6] in self._originals
+        if _IPV6_FORWARDING not in self._originals:
+            self._has_borrowed = False
 
     def _save(self) -> None:
-        """Raises `LocalError`."""
         persistent = {name: value for name, value in self._originals.items() if f"/{MESH_PREFIX}" not in name}
-        if (persistent, self._has_borrowed) == self._saved:
+        self._store.save(_State(persistent, self._has_borrowed))
+
+
+class _State(NamedTuple):
+    originals: dict[str, str]
+    """The former values of the changed sysctls, in order of change."""
+    has_borrowed: bool = False
+    """Whether `_BORROWED` was written. Release 1.3 wrote 1, so without this flag a 1 need not be the owner's."""
+
+
+class _Store:
+    def __init__(self, folder: Path) -> None:
+        self._file = folder / FILE
+        tmpfs_folder = TMPFS_FOLDER if is_daemon_user(os.geteuid()) else "/run"
+        self._tmpfs_file = Path(tmpfs_folder, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
+        self.saved = self._load()
+
+    def save(self, state: _State) -> None:
+        """Write to the state folder or else to /run. If both fail, raises the `LocalError` about the state folder."""
+        if state == self.saved:
             return
-        if persistent:
-            saved = {"boot": read_kernel_file(_BOOT_ID), "former": persistent, "has_borrowed": self._has_borrowed}
-            self._write_file(orjson.dumps(saved))
+        if state.originals:
+            fields = {"boot": read_kernel_file(_BOOT_ID), "former": state.originals, "has_borrowed": state.has_borrowed}
+            self._write_file(orjson.dumps(fields))
         else:
             remove_file(self._file)
             self._remove_tmpfs_file()
-        self._saved = persistent, self._has_borrowed
+        self.saved = state
 
     def _write_file(self, data: bytes) -> None:
-        """If neither file can be written, this raises the `LocalError` about the state folder."""
         try:
             write_file(self._file, data, PRIVATE_FILE)
         except LocalError as error:
@@ -178,17 +191,15 @@ class SysctlManager:
         if self._tmpfs_file.exists():
             remove_file(self._tmpfs_file)
 
-    def _load(self) -> tuple[dict[str, str], bool]:
-        """Returns `_originals` and `_has_borrowed`. Empty if the file is missing, damaged, or from another boot."""
-        try:
+    def _load(self) -> _State:
+        """The state is empty if the file is missing, damaged, or from another boot."""
+        with suppress(OSError, ValueError):
             found = orjson.loads((self._tmpfs_file if self._tmpfs_file.exists() else self._file).read_bytes())
-        except (OSError, ValueError):
-            return {}, False
-        match found:
-            case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
-                own = {name: str(value) for name, value in former.items() if _MANAGED_SYSCTL.fullmatch(name)}
-                return own, found.get("has_borrowed") is True
-        return {}, False
+            match found:
+                case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
+                    own = {name: str(value) for name, value in former.items() if _MANAGED_SYSCTL.fullmatch(name)}
+                    return _State(own, has_borrowed=found.get("has_borrowed") is True)
+        return _State({})
 
 
 def _container_option(name: str, value: str) -> str:

@@ -1,6 +1,6 @@
-"""Maintains smegmesh's nftables tables: the main one (`packet_path.py`), and one with each mesh's access rules (ACL).
+"""Maintains smegmesh's nftables tables: the main one, for the whole host, and one with each mesh's access rules (ACL).
 
-The tables survive the daemon. Some also get a copy that survives a firewall reload (`owned_tables.py`).
+The tables survive the daemon. Some also get an *owned* copy (`flags owner`), which survives a firewall reload.
 """
 
 from __future__ import annotations
@@ -36,8 +36,9 @@ class Tables:
         """The interfaces that may have carried connections before this daemon has loaded a table for them."""
         self._replaced_by: dict[str, str] = {}
         """For the table of each interface from before a key rotation, the table that has replaced it."""
-        self._migrated: set[str] | None = None
-        """The interfaces whose legacy tables (releases 0.1 to 1.2) were removed. None until a load succeeds."""
+        self._migrated: set[str] = set()
+        """The interfaces whose legacy tables (releases 0.1 to 1.2) were removed."""
+        self._is_host_migrated = False
 
     def close(self) -> None:
         self.owned.close()
@@ -52,23 +53,18 @@ class Tables:
 
     def ensure_main_table(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
         """Load or remove the main table. The same transaction removes the tables of releases 0.1 to 1.2."""
-        is_first = self._migrated is None
-        unmigrated = set(interfaces) - (self._migrated or set())
-        error = self._ensure(TABLE, wanted, _legacy_removals(unmigrated, include_host_tables=is_first))
+        removals = _legacy_removals(set(interfaces) - self._migrated, include_host_tables=not self._is_host_migrated)
+        error = self._remove(TABLE, removals) if wanted is None else self._load(TABLE, wanted, removals)
         if not error:
-            self._migrated = unmigrated | (self._migrated or set())
+            self._migrated.update(interfaces)
+            self._is_host_migrated = True
         return error
 
     def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> str:
-        """Load the access rules of an interface, and remove the table of its predecessor from before a key rotation. If
-        the rules are still unknown (None), keep the previous daemon's table, or else deny all connections."""
-        name, former = table_name(interface), table_name(former_interface)
+        """Load an interface's access rules (None if unknown), and remove its table from before a key rotation."""
         if wanted is None:
-            if name not in self._loaded and self._table(name).exists():
-                return ""
-            has_former_table = bool(former) and self._table(former).exists()
-            deny_all = closed_filter([interface, "" if has_former_table else former_interface])
-            return self._load_rules(self._loaded.get(name, deny_all), interface, former_interface)
+            return self._ensure_interim_rules(interface, former_interface)
+        name, former = table_name(interface), table_name(former_interface)
         error = self._load_rules(wanted, interface, former_interface)
         self._replaced_by.pop(name, None)
         if error or not former or self._replaced_by.get(former) == name:
@@ -78,42 +74,53 @@ class Tables:
             self._replaced_by[former] = name
         return error
 
+    def _ensure_interim_rules(self, interface: str, former_interface: str) -> str:
+        """While the rules are unknown, keep the last table, even a previous daemon's, or else deny all connections."""
+        name, former = table_name(interface), table_name(former_interface)
+        if name not in self._loaded and self._table(name).exists():
+            return ""
+        has_former_table = bool(former) and self._table(former).exists()
+        deny_all = closed_filter([interface] if has_former_table else [interface, former_interface])
+        return self._load_rules(self._loaded.get(name, deny_all), interface, former_interface)
+
     def _load_rules(self, wanted: Filter, interface: str, former_interface: str) -> str:
-        """Load an interface's table. If it is missing while the interface is in use, first load a pausing table."""
         name = table_name(interface)
-        table = self._table(name)
         was_in_use = name in self._loaded or interface in self._maybe_in_use
-        if not was_in_use or name in self.owned or (name in self._loaded and table.is_intact()) or table.exists():
-            return self._ensure(name, wanted)
-        # Connections may have been opened while there was no table. Pause them until conntrack is running.
+        if not was_in_use or self._is_in_kernel(name):
+            return self._load(name, wanted)
+        # TCP connections may have been opened while there was no table. Drop their packets until conntrack is running.
         self._loaded.pop(name, None)
-        error = table.ensure(table_body(pausing_filter([interface, former_interface])))
-        if not error:
-            error = self._ensure(name, wanted)
+        table = self._table(name)
+        error = table.ensure(table_body(pausing_filter([interface, former_interface]))) or self._load(name, wanted)
         if error:
             self._maybe_in_use.add(interface)
             table.ensure("")
         return error
 
+    def _is_in_kernel(self, name: str) -> bool:
+        """Whether the kernel has the table or its owned copy. Cached knowledge is used first."""
+        table = self._table(name)
+        return name in self.owned or (name in self._loaded and table.is_intact()) or table.exists()
+
     def remove_rules(self, interface: str) -> str:
         name = table_name(interface)
-        return self._ensure(name, None, removal_script("inet", name))
+        return self._remove(name, removal_script("inet", name))
 
-    def _ensure(self, name: str, wanted: Filter | None, preamble: str = "") -> str:
-        """Load or remove (None) a table and its owned copy. `preamble` is an `nft` script for the same transaction."""
-        before = self._loaded.get(name)
-        update = changed_elements(name, before, wanted) if before is not None and wanted is not None else ""
-        table = self._table(name)
-        if wanted is not None and wanted == before and not preamble and table.is_intact():
-            error = ""
-        else:
-            error = table.ensure(table_body(wanted) if wanted is not None else "", update, preamble)
-        if wanted is None:
-            self._loaded.pop(name, None)
-        elif not error:
-            self._loaded[name] = wanted
-        if wanted is None or not error:
-            self.owned.ensure(name, wanted if wanted is not None and wanted.has_owned_copy else None)
+    def _load(self, name: str, wanted: Filter, preamble: str = "") -> str:
+        """Load a table and its owned copy. `preamble` is an `nft` script for the same transaction."""
+        before, table = self._loaded.get(name), self._table(name)
+        if wanted != before or preamble or not table.is_intact():
+            update = changed_elements(name, before, wanted) if before is not None else ""
+            if error := table.ensure(table_body(wanted), update, preamble):
+                return error
+        self._loaded[name] = wanted
+        self.owned.ensure(name, wanted if wanted.has_owned_copy else None)
+        return ""
+
+    def _remove(self, name: str, preamble: str) -> str:
+        error = self._table(name).ensure("", preamble=preamble)
+        self._loaded.pop(name, None)
+        self.owned.ensure(name, None)
         return error
 
     def _table(self, name: str) -> NftablesTable:

@@ -21,22 +21,24 @@ def verify_with_kernel(predicted: Trace) -> Trace:
     try:
         return _verify(predicted)
     except (OSError, LocalError) as error:
-        return {
-            **predicted,
-            "notes": [*predicted["notes"], f"this is the expected route; the kernel could not confirm it: {error}"],
-        }
+        note = f"this is the expected route; the kernel could not confirm it: {error}"
+        return {**predicted, "notes": [*predicted["notes"], note]}
 
 
 def _verify(predicted: Trace) -> Trace:
+    # The first address is the destination itself. Any other is its IPv4 address, whose problems are only notes.
     (packet, lookup), *other_lookups = (resolve_route(ip_address(each), look_up) for each in predicted["addresses"])
     interface = without_surrogates(lookup.interface)
     trace: Trace = {**predicted, "interface": interface, "notes": list(predicted["notes"])}
     is_for_mesh = bool(predicted["steps"] and predicted["steps"][0]["mesh"])
-    if (is_for_mesh and not _enters_mesh(lookup)) or (predicted["steps"] and not lookup.interface):
+    misses_mesh = is_for_mesh and not _enters_mesh(lookup)
+    is_refused = bool(predicted["steps"]) and not lookup.interface
+    if misses_mesh or is_refused:
         return _misrouted_trace(trace, packet, lookup)
+    leaves_directly = lookup.kind == "unicast" and not _enters_mesh(lookup) and lookup.interface != SINK_INTERFACE
     if is_for_mesh:
-        trace["notes"] += (str(_explain(*each)) for each in other_lookups if not _enters_mesh(each[1]))
-    elif lookup.kind == "unicast" and not _enters_mesh(lookup) and lookup.interface != SINK_INTERFACE:
+        trace["notes"] += (str(_explain(sample, route)) for sample, route in other_lookups if not _enters_mesh(route))
+    elif leaves_directly:
         trace["notes"].insert(0, _describe_hop(lookup))
     return trace
 

@@ -35,9 +35,8 @@ class Coverage(IntEnum):
     """How much of a network this host has routes to."""
 
     NONE = 0
-    BY_DEFAULT = 1
-    """Only the default route matches, or this host merely has an address in the network. For an exit node's `::/0`:
-    this host has routes, but no default route."""
+    INCONCLUSIVE = 1
+    """Some route matches, but it is no evidence that the network is attached: see the cases in `_coverage`."""
     PARTLY = 2
     WHOLE = 3
 
@@ -52,21 +51,18 @@ def read_route_coverage(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tu
 
 def default_routes(family: int) -> list[ListedRoute]:
     """The default routes for IPv4 (4) or IPv6 (6) that do not lead through a mesh, the lowest metric first."""
-    routes = routes_to([ip_network(each) for each in ANY_DNS_SERVER if each.version == family])
-    found = (
-        route
-        for route in routes
-        if _is_underlay_route(route) and not route.prefix.prefixlen and route.interface != "lo"
-    )
-    return sorted(found, key=lambda route: route.metric)
+    # These addresses belong to no host (RFC 7600, RFC 6666), so few routes but the default ones match them.
+    unassigned = [ip_network(each) for each in ANY_DNS_SERVER if each.version == family]
+    routes = filter(_is_underlay_route, routes_to(unassigned))
+    defaults = (route for route in routes if route.prefix.prefixlen == 0 and route.interface != "lo")
+    return sorted(defaults, key=lambda route: route.metric)
 
 
 def routed_ipv4(routes: Iterable[ListedRoute] | None = None) -> list[IPv4Network]:
     """The private IPv4 networks to which this host has routes, without the meshes, the default route, and the halves of
     it that VPNs add. `routes` are the routes to `PRIVATE`, if the caller has read them already."""
-    prefixes = (
-        route.prefix for route in (routes_to(PRIVATE) if routes is None else routes) if _is_underlay_route(route)
-    )
+    listed = routes_to(PRIVATE) if routes is None else routes
+    prefixes = (route.prefix for route in listed if _is_underlay_route(route))
     return [each for each in prefixes if isinstance(each, IPv4Network) and each.prefixlen >= MIN_PREFIX_LENGTH]
 
 
@@ -116,10 +112,14 @@ def route_coverage(
 
 
 def _coverage(network: IPv6Network, route_prefix: IPv6Network, is_own_address: bool) -> Coverage:
-    if not network.overlaps(route_prefix) or (route_prefix == _IPV6_DEFAULT and network.subnet_of(ALL_IPV4)):
+    is_other_family = route_prefix == _IPV6_DEFAULT and network.subnet_of(ALL_IPV4)
+    if is_other_family or not network.overlaps(route_prefix):
         return Coverage.NONE
-    if is_own_address or (route_prefix in _DEFAULT_PREFIXES) != (network in _DEFAULT_PREFIXES):
-        return Coverage.BY_DEFAULT
+    is_default_route, is_internet = route_prefix in _DEFAULT_PREFIXES, network in _DEFAULT_PREFIXES
+    is_default_for_subnet = is_default_route and not is_internet
+    is_subnet_for_internet = is_internet and not is_default_route
+    if is_own_address or is_default_for_subnet or is_subnet_for_internet:
+        return Coverage.INCONCLUSIVE
     return Coverage.WHOLE if network.subnet_of(route_prefix) else Coverage.PARTLY
 
 

@@ -25,19 +25,19 @@ from smeg.model.host_setup.kernel_routing import PROTOCOL
 _NETLINK_NETFILTER = 12
 _NLM_F_REQUEST = 1
 _RTM_DELLINK = 17
-_RTM_NEWADDR = 20
-_RTM_DELADDR = 21
-_RTM_NEWROUTE = 24
-_RTM_DELROUTE = 25
-_RTM_NEWRULE = 32
-_RTM_DELRULE = 33
+_RTM_NEWADDR, _RTM_DELADDR = 20, 21
+_RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
+_RTM_NEWRULE, _RTM_DELRULE = 32, 33
 _RTM_NEWNETCONF = 80
-_ROUTE_GROUPS = 1 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18 | 1 << 23 | 1 << 24
-"""The groups for links, and for the addresses, routes, rules and settings of both families."""
-_IPV4_ROUTE_GROUPS = 1 | 0x10 | 0x40
-"""The groups for links, and for the addresses and routes of IPv4."""
-_ADDRESS_GROUPS = 0x10 | 0x100
-"""The groups for IPv4 and IPv6 addresses."""
+_RTMGRP_LINK = 1 << 0
+_RTMGRP_IPV4_IFADDR, _RTMGRP_IPV6_IFADDR = 1 << 4, 1 << 8
+_RTMGRP_IPV4_ROUTE, _RTMGRP_IPV6_ROUTE = 1 << 6, 1 << 10
+_RTMGRP_IPV4_RULE, _RTMGRP_IPV6_RULE = 1 << 7, 1 << 18
+_RTMGRP_IPV4_NETCONF, _RTMGRP_IPV6_NETCONF = 1 << 23, 1 << 24
+_ADDRESS_GROUPS = _RTMGRP_IPV4_IFADDR | _RTMGRP_IPV6_IFADDR
+_IPV4_ROUTE_GROUPS = _RTMGRP_LINK | _RTMGRP_IPV4_IFADDR | _RTMGRP_IPV4_ROUTE
+_RULE_AND_NETCONF_GROUPS = _RTMGRP_IPV4_RULE | _RTMGRP_IPV6_RULE | _RTMGRP_IPV4_NETCONF | _RTMGRP_IPV6_NETCONF
+_ROUTE_GROUPS = _RTMGRP_LINK | _ADDRESS_GROUPS | _RTMGRP_IPV4_ROUTE | _RTMGRP_IPV6_ROUTE | _RULE_AND_NETCONF_GROUPS
 _NFTABLES_GROUP = 1 << 6
 _NFT_MSG_GETGEN = 10 << 8 | 16
 _NFT_MSG_NEWGEN = 10 << 8 | 15
@@ -102,17 +102,19 @@ class RouteWatch(_NetlinkWatch):
 
     def take_changes(self) -> list[memoryview] | None:
         """The notifications since the last call. None if there were too many, so that some are lost."""
+        if not self._sockets:
+            return []
+        (sock,) = self._sockets
         changes: list[memoryview] = []
-        for sock in self._sockets:
-            with suppress(OSError):  # The kernel's queue has overflowed.
-                try:
-                    while len(changes) < _MAX_ROUTE_CHANGES:
-                        changes.append(memoryview(sock.recv(_ROUTE_HEAD_BYTES)))
-                except BlockingIOError:
-                    continue
-            discard_waiting(sock)
-            return None
-        return changes
+        while len(changes) < _MAX_ROUTE_CHANGES:
+            try:
+                changes.append(memoryview(sock.recv(_ROUTE_HEAD_BYTES)))
+            except BlockingIOError:
+                return changes
+            except OSError:
+                break  # The kernel's queue has overflowed.
+        discard_waiting(sock)
+        return None
 
 
 class Ipv4RouteWatch(_NetlinkWatch):
@@ -154,12 +156,12 @@ def _bpf_for_types(*types: int, routes: bool = False) -> list[Instruction]:
     drop = (RETURN_LENGTH, 0, 0, 0)
     # A jump is (opcode, instructions to skip if true, instructions to skip if false, operand).
     route_checks = [
-        (JUMP_IF_EQUAL, 3, 0, _byte_swapped(_RTM_NEWROUTE)),
-        (JUMP_IF_EQUAL, 0, 4, _byte_swapped(_RTM_DELROUTE)),
+        (JUMP_IF_EQUAL, 3, 0, _byte_swapped(_RTM_NEWROUTE)),  # If true, go to the prefix length.
+        (JUMP_IF_EQUAL, 0, 4, _byte_swapped(_RTM_DELROUTE)),  # If false, go to `drop`.
         (LOAD_BYTE, 0, 0, _PROTOCOL_OFFSET),
-        (JUMP_IF_EQUAL, 3, 0, PROTOCOL),
+        (JUMP_IF_EQUAL, 3, 0, PROTOCOL),  # If true, go to `accept`.
         (LOAD_BYTE, 0, 0, _PREFIX_LENGTH_OFFSET),
-        (JUMP_IF_EQUAL, 1, 0, 0),
+        (JUMP_IF_EQUAL, 1, 0, 0),  # If true, go to `accept`.
     ]
     rest = [*(route_checks if routes else []), drop]
     checks = [(JUMP_IF_EQUAL, len(types) - 1 - i + len(rest), 0, _byte_swapped(kind)) for i, kind in enumerate(types)]

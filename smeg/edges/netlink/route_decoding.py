@@ -93,9 +93,8 @@ def decode_route(message: memoryview) -> Iterator[ListedRoute]:
     prefix = IPv4Network((first_address, length)) if family == socket.AF_INET else IPv6Network((first_address, length))
     table, metric = number_in(fields, RTA_TABLE), number_in(fields, RTA_PRIORITY)
     for index, gateway in _next_hops(fields):
-        yield ListedRoute(
-            prefix, interface_name(index), table, ROUTE_KINDS[kind], gateway, metric, protocol == PROTOCOL
-        )
+        interface = interface_name(index)
+        yield ListedRoute(prefix, interface, table, ROUTE_KINDS[kind], gateway, metric, is_own=protocol == PROTOCOL)
 
 
 def _next_hops(fields: Attributes) -> Iterator[_Hop]:
@@ -112,18 +111,16 @@ def _next_hops(fields: Attributes) -> Iterator[_Hop]:
 
 
 def _read_nexthop_object(nexthop_id: int) -> list[_Hop]:
+    query = _NEXTHOP_HEADER + attribute(_NHA_ID, U32.pack(nexthop_id))
     try:
         with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
-            (response,) = kernel.request(
-                _RTM_GETNEXTHOP, GET, _NEXTHOP_HEADER + attribute(_NHA_ID, U32.pack(nexthop_id))
-            )
+            (response,) = kernel.request(_RTM_GETNEXTHOP, GET, query)
     except OSError as error:
         if error.errno == errno.ENOENT:
             return []  # The next hop has just been removed, and its routes with it.
         raise
     fields = dict(attributes(response[HEADER_BYTES + len(_NEXTHOP_HEADER) :]))
     if _NHA_GROUP in fields:
-        return [
-            hop for (member,) in _GROUP_ENTRY.iter_unpack(fields[_NHA_GROUP]) for hop in _read_nexthop_object(member)
-        ]
+        group = _GROUP_ENTRY.iter_unpack(fields[_NHA_GROUP])
+        return [hop for (member,) in group for hop in _read_nexthop_object(member)]
     return [(number_in(fields, _NHA_OIF), address_in(fields, _NHA_GATEWAY))]

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Collection, Iterator
-from itertools import chain
 
 from smeg.edges.netlink.requests import Netlink
 from smeg.edges.netlink.route_decoding import FAMILIES, RTM_GETROUTE, RTMSG, OverlapFilter, decode_route
@@ -30,8 +29,9 @@ def routes_to(networks: Collection[Network]) -> list[ListedRoute]:
     """The routes of all tables that overlap any of these networks, so also the default routes. Raises `LocalError`."""
     families = sorted({each.version for each in networks})
     try:
-        messages = chain.from_iterable(_route_messages(family, networks) for family in families)
-        return list(dict.fromkeys(chain.from_iterable(map(decode_route, filter(OverlapFilter(networks), messages)))))
+        messages = (message for family in families for message in _route_messages(family, networks))
+        overlapping = filter(OverlapFilter(networks), messages)
+        return list(dict.fromkeys(route for message in overlapping for route in decode_route(message)))
     except OSError as error:
         raise INTERFACE_FAILED.error(f"cannot read the routes of this host: {error.strerror}") from error
 
@@ -54,6 +54,7 @@ def _sample_packets(networks: Collection[Network]) -> Iterator[Packet]:
     """Packets to evenly spaced addresses. Their fwmark makes them bypass the meshes' routes."""
     count = min(MAX_LOOKUPS_PER_NETWORK, max(1, MAX_LOOKUPS // len(networks)))
     for network in networks:
-        size = network.num_addresses
-        for offset in range(min(1, size - 1), size, -(-size // count)):
-            yield Packet(network[offset], 0, DIRECT_MARK)
+        first = 1 if network.num_addresses > 1 else 0  # Skip the network address.
+        step = (network.num_addresses + count - 1) // count
+        for offset in range(first, network.num_addresses, step):
+            yield Packet(network[offset], port=0, mark=DIRECT_MARK)

@@ -16,9 +16,7 @@ LOCKS = PACKAGING / "locks"
 def run(*command: str | Path, cwd: Path | None = None, **environment: str) -> str:
     """Run a command and return its stdout. Its stderr goes to the terminal. Raises `ClickException` if it fails."""
     try:
-        done = subprocess.run(
-            command, cwd=cwd, env=os.environ | environment, stdout=subprocess.PIPE, text=True, check=False
-        )
+        done = subprocess.run(command, cwd=cwd, env=os.environ | environment, stdout=subprocess.PIPE, text=True)
     except OSError as error:
         raise ClickException(f"cannot run {command[0]}: {error.strerror}") from error
     if done.returncode:

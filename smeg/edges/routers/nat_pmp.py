@@ -35,16 +35,18 @@ class NatPmp:
         self._epoch = Epoch()
 
     def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
-        address = self._request(0, _ADDRESS_REQUEST, _ADDRESS_RESPONSE)
-        mapped = self._map(port, external, seconds) if address is not None else None
-        if address is None or mapped is None:
+        """Create or renew a mapping. Returns None without a valid response. Raises `RemoteError` on a refusal."""
+        if (response := self._request(0, _ADDRESS_REQUEST, _ADDRESS_RESPONSE)) is None:
             return None
-        return Lease(Endpoint(str(IPv4Address(address[0])), mapped[0]), mapped[1])
+        if (mapping := self._map(port, external, seconds)) is None:
+            return None
+        (address,), (mapped_port, lifetime) = response, mapping
+        return Lease(Endpoint(str(IPv4Address(address)), mapped_port), lifetime)
 
     def close(self, port: InternalPort, external: int) -> bool:
-        # A request with external port 0 and lifetime 0 deletes the mapping.
+        """Request the deletion. Returns whether the router is responsive, which a refusal also proves."""
         try:
-            return self._map(port, 0, 0) is not None
+            return self._map(port, external=0, seconds=0) is not None  # These values mean "delete".
         except RemoteError:
             return True
 
@@ -55,9 +57,8 @@ class NatPmp:
         """The external port, and the lifetime of its mapping in seconds."""
         protocol, internal = port
         opcode = _OPCODES[protocol]
-        response = self._request(
-            opcode, _MAPPING_REQUEST.pack(0, opcode, internal, external, seconds), _MAPPING_RESPONSE
-        )
+        request = _MAPPING_REQUEST.pack(0, opcode, internal, external, seconds)
+        response = self._request(opcode, request, _MAPPING_RESPONSE)
         return (response[1], response[2]) if response is not None and response[0] == internal else None
 
     def _request(self, opcode: int, request: bytes, layout: struct.Struct) -> tuple[Any, ...] | None:

@@ -73,9 +73,8 @@ class PortMappings:
         """Start over if the default router, or this host's address in its network, has changed."""
         router = default_router()
         if router is None:
-            raise NO_PORT_MAPPING.error(
-                "this host has no IPv4 default route, so there is no router to ask for a port mapping"
-            )
+            message = "this host has no IPv4 default route, so there is no router to ask for a port mapping"
+            raise NO_PORT_MAPPING.error(message)
         try:
             network = router, own_address(router)
         except OSError as error:
@@ -111,22 +110,23 @@ class PortMappings:
             except RemoteError as error:
                 refusal = refusal or error
                 continue
-            if leases is None:
-                continue
-            for port in self._leases.keys() - leases.keys():
-                client.close(port, self._leases[port].endpoint.port)
-            self._clients.remove(client)
-            self._clients.insert(0, client)
-            self._requested = {*wanted, *optional}
-            self._leases = leases
-            now = self._responded_at = clock()
-            self._renew_at = now + min((each.seconds or self._lifetime) for each in leases.values()) / 2
-            # Clear the flag: all mappings are new, so an earlier loss no longer matters.
-            client.take_lost_flag()
-            return
-        if refusal is not None:
-            raise NO_PORT_MAPPING.error(refusal.problem.message)
-        raise NO_PORT_MAPPING.error("the router does not answer PCP, NAT-PMP or UPnP")
+            if leases is not None:
+                self._requested = {*wanted, *optional}
+                self._adopt(client, leases)
+                return
+        reason = refusal.problem.message if refusal else "the router does not answer PCP, NAT-PMP or UPnP"
+        raise NO_PORT_MAPPING.error(reason)
+
+    def _adopt(self, client: MappingClient, leases: dict[InternalPort, Lease]) -> None:
+        """Replace the current mappings by `leases`, and prefer the protocol of `client` from now on."""
+        for port in self._leases.keys() - leases.keys():
+            client.close(port, self._leases[port].endpoint.port)
+        self._clients.remove(client)
+        self._clients.insert(0, client)
+        self._leases = leases
+        now = self._responded_at = clock()
+        self._renew_at = now + min((each.seconds or self._lifetime) for each in leases.values()) / 2
+        client.take_lost_flag()  # All mappings are new, so an earlier loss no longer matters.
 
     def _map_with(
         self, client: MappingClient, wanted: Collection[InternalPort], optional: Collection[InternalPort]

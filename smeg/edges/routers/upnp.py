@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import socket
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
 from html import escape
 from http.client import HTTPException
@@ -69,42 +69,34 @@ class Upnp:
         self._mapped: set[tuple[str, int]] = set()
         """The protocols and external ports that the router forwards to this host, as far as is known."""
         self._lost_mappings = False
-        """The lost flag: whether the router has dropped a mapping of this client, as after a restart."""
+        """Whether the router has dropped a mapping of this client, as after a restart."""
         self._deadline = 0.0
         """The monotonic time at which the current call of `open` or `close` has to end."""
 
     def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
+        """Create or renew a mapping. Returns None if the router does not respond. Raises `RemoteError` on a refusal."""
         self._deadline = time.monotonic() + OPEN_TIMEOUT
-        connected = self._find_connected_service()
-        if connected is None:
+        if (connected := self._find_connected_service()) is None:
             return None
         service, external_address = connected
-        protocol, internal = port
-        problem = "other hosts have them"
-        with suppress(OSError):
-            alternatives = range(internal, min(internal + MAX_PORTS_TRIED, 65536))
-            for each in dict.fromkeys((external, *alternatives)):
-                try:
-                    if self._query_port_usable(service, port, each):
-                        return Lease(Endpoint(external_address, each), self._add_mapping(service, port, each, seconds))
-                except ServiceError as error:
-                    problem = str(error)
-                    if error.code == _NOT_ALLOWED:
-                        break
-            raise RemoteError("port-refused", f"the router opens no port for {protocol} {internal}: {problem}")
-        return None
+        try:
+            mapped_port, lifetime = self._map_first_free_port(service, port, external, seconds)
+        except OSError:
+            return None
+        return Lease(Endpoint(external_address, mapped_port), lifetime)
 
     def close(self, port: InternalPort, external: int) -> bool:
+        """Delete a mapping. Returns whether the router responded, even with a refusal."""
         protocol, _ = port
         self._mapped.discard((protocol, external))
         if self._service is None:
             return False
         self._deadline = time.monotonic() + HTTP_TIMEOUT
-        with suppress(OSError):
-            with suppress(ServiceError):
-                self._service.call("DeletePortMapping", self._deadline, **_mapping_key(protocol, external))
-            return True
-        return False
+        try:
+            self._service.call("DeletePortMapping", self._deadline, **_mapping_key(protocol, external))
+        except (ServiceError, OSError) as error:
+            return isinstance(error, ServiceError)
+        return True
 
     def take_lost_flag(self) -> bool:
         lost, self._lost_mappings = self._lost_mappings, False
@@ -122,19 +114,33 @@ class Upnp:
                 return service, str(address)
         return None
 
-    def _query_port_usable(self, service: Service, port: InternalPort, external: int) -> bool:
-        """Whether an external port is unused or already mapped to `port`. Also sets the lost flag if the router no
-        longer has a mapping that this client created."""
+    def _map_first_free_port(self, service: Service, port: InternalPort, wanted: int, seconds: int) -> tuple[int, int]:
+        """Returns the external port, `wanted` if possible, and the lifetime. Raises `RemoteError` or `OSError`."""
         protocol, internal = port
+        own_target = own_address(self._router), str(internal)
+        problem = "other hosts have them"
+        alternatives = range(internal, min(internal + MAX_PORTS_TRIED, 65536))
+        for external in dict.fromkeys((wanted, *alternatives)):
+            if self._check_mapping(service, protocol, external) not in (None, own_target):
+                continue
+            try:
+                return external, self._add_mapping(service, port, external, seconds)
+            except ServiceError as error:
+                problem = str(error)
+                if error.code == _NOT_ALLOWED:
+                    break
+        raise RemoteError("port-refused", f"the router opens no port for {protocol} {internal}: {problem}")
+
+    def _check_mapping(self, service: Service, protocol: str, external: int) -> tuple[str, str] | None:
+        """The host and port to which an external port is forwarded, if any. Notices the loss of an own mapping."""
         try:
             entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(protocol, external))
         except ServiceError as error:
             if error.code == _NO_SUCH_ENTRY and (protocol, external) in self._mapped:
                 self._lost_mappings = True
             # Some routers lack this query. They refuse `AddPortMapping` instead if the port is taken.
-            return True
-        own = own_address(self._router), str(internal)
-        return (entry.get("NewInternalClient"), entry.get("NewInternalPort")) == own
+            return None
+        return entry.get("NewInternalClient", ""), entry.get("NewInternalPort", "")
 
     def _add_mapping(self, service: Service, port: InternalPort, external: int, seconds: int) -> int:
         """Add a mapping. Returns its lifetime in seconds; 0 if it does not expire."""
@@ -185,7 +191,7 @@ class Service(Struct, frozen=True):
         argument_xml = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
         body = _SOAP_ENVELOPE.format(action=action, service=self.kind, arguments=argument_xml)
         headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
-        status, response = _request(self.router, "POST", self.url, deadline, body, headers)
+        status, response = _request(self.router, "POST", self.url, deadline, body, **headers)
         values = {_local_name(each): (each.text or "").strip() for each in response.iter()}
         if status != 200:
             raise ServiceError(values.get("errorCode", str(status)), values.get("errorDescription", ""))
@@ -226,12 +232,7 @@ def _discover_locations(router: str) -> list[str]:
 
 
 def _request(
-    router: str,
-    method: str,
-    url: str,
-    deadline: float,
-    body: str | None = None,
-    headers: Mapping[str, str] | None = None,
+    router: str, method: str, url: str, deadline: float, body: str | None = None, **headers: str
 ) -> tuple[int, ElementTree.Element]:
     """Returns the HTTP status and the parsed XML. Raises `OSError`, also for a malformed response."""
     try:
@@ -240,7 +241,7 @@ def _request(
             raise ConnectionError(f"{url} is not on the router")
         connection = ConnectionWithDeadline(router, parts.port or 80, min(deadline, time.monotonic() + HTTP_TIMEOUT))
         try:
-            connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, dict(headers or {}))
+            connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, headers)
             with connection.getresponse() as response:
                 data = response.read(_MAX_BYTES)
         finally:

@@ -49,19 +49,17 @@ class ApiClient:
 
     def _read_token(self) -> str:
         """Read the API token, if the listener is root or the token file's owner. Any user can bind a free port."""
-        if (listener_uid := _listening_uid(self.port)) is None:
+        if (listener := _listening_uid(self.port)) is None:
             raise LocalError("api-not-running", f"smeg-api does not listen on {_LOOPBACK}:{self.port}", _START_HINT)
         try:
             with open(os.open(self.token_file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
-                owner_uid, token = os.fstat(file.fileno()).st_uid, file.read(1024)
+                owner, token = os.fstat(file.fileno()).st_uid, file.read(1024)
         except OSError as error:
             hint = "run this as root" if isinstance(error, PermissionError) else _START_HINT
             message = f"cannot read {self.token_file}: {error.strerror}"
             raise LocalError("token-file-unreadable", message, hint) from None
-        if listener_uid not in (0, owner_uid):
-            message = (
-                f"user {listener_uid} listens on port {self.port}, but {self.token_file} belongs to user {owner_uid}"
-            )
+        if listener not in (0, owner):
+            message = f"user {listener} listens on port {self.port}, but {self.token_file} belongs to user {owner}"
             raise LocalError("api-of-another-user", message, _START_HINT)
         return token.decode("ascii", "replace").strip()
 

@@ -34,12 +34,14 @@ class Caller(Struct, frozen=True):
     other_groups: frozenset[int] | None = frozenset()
     """The supplementary groups. None if there are too many to read."""
 
-    def is_in(self, group: int | None, user: int | None = None, if_unknown: bool = False) -> bool:
+    def is_authorised(self, group: int | None, user: int | None = None, if_unknown: bool = False) -> bool:
         """Whether the caller is root, is `user` (default: this process's user), or is in `group`. Returns `if_unknown`
         if that depends on supplementary groups that could not be read."""
         if self.user in (0, os.geteuid() if user is None else user) or self.primary_group == group:
             return True
-        return group is not None and (if_unknown if self.other_groups is None else group in self.other_groups)
+        if group is None:
+            return False
+        return if_unknown if self.other_groups is None else group in self.other_groups
 
 
 def caller_of_message(frame: zmq.Frame) -> Caller | None:
@@ -67,10 +69,11 @@ def caller_of_connection(descriptor: int) -> Caller | None:
     return None
 
 
-def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_unknown: bool = True) -> bool:
-    """`Caller.is_in` for the process at the other end of a connection that this process holds open."""
+def is_authorised(descriptor: int, group: int | None, user: int | None = None, if_unknown: bool = True) -> bool:
+    """`Caller.is_authorised` for the other end of an open connection. Unlike there, `if_unknown` defaults to True, so
+    pass False unless the socket's file permissions already keep out everybody else."""
     caller = caller_of_connection(descriptor)
-    return caller is not None and caller.is_in(group, user, if_unknown)
+    return caller is not None and caller.is_authorised(group, user, if_unknown)
 
 
 def _other_groups(connection: socket.socket) -> frozenset[int] | None:

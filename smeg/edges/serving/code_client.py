@@ -88,17 +88,13 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
             return received
 
         if read(1) == STATUS_UNKNOWN_CODE:
-            raise LocalError(
-                "code-over", f"{host} does not know this code: it may be used, expired or mistyped", _NEW_CODE_HINT
-            )
+            message = f"{host} does not know this code: it may be used, expired or mistyped"
+            raise LocalError("code-over", message, _NEW_CODE_HINT)
         connection.sendall(joiner.prove(read(MESSAGE_BYTES)))
         if read(1) != STATUS_OK:
             (attempts_left,) = read(1)
-            hint = (
-                f"type it again: {attempts_left} more attempts"
-                if attempts_left
-                else f"the code no longer works; {_NEW_CODE_HINT}"
-            )
+            retry_hint = f"type it again: {attempts_left} more attempts"
+            hint = retry_hint if attempts_left else f"the code no longer works; {_NEW_CODE_HINT}"
             raise LocalError("code-wrong", "these are not the words of the code", hint)
         token = joiner.decrypt(read(*LENGTH.unpack(read(LENGTH.size))))
         connection.sendall(joiner.receipt())

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import socket
-import subprocess
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
+from subprocess import DEVNULL, PIPE, Popen
 from typing import Any
 
 import orjson
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
-from smeg.edges.serving.callers import is_in_group
+from smeg.edges.serving.callers import is_authorised
 from smeg.edges.system.listeners import connect_to
 from smeg.errors import LocalError
 
@@ -30,17 +30,14 @@ def offer_token(token: str, seconds: float, port: int, group: int | None = None)
     """Serve `token` on this TCP port for `seconds`. Returns the number and the words of its new code. An existing
     server is trusted only if it runs as this user, as root, or in `group`. Raises `LocalError`."""
     with _connect_or_spawn(port, group) as connection:
-        if not is_in_group(connection.fileno(), group, if_unknown=False):
-            raise LocalError(
-                "code-failed",
-                f"another user is already serving a code on port {port}",
-                "wait ten minutes, until that code has expired",
-            )
+        if not is_authorised(connection.fileno(), group, if_unknown=False):
+            message = f"another user is already serving a code on port {port}"
+            raise LocalError("code-failed", message, "wait ten minutes, until that code has expired")
         match _request(connection, {"token": token, "seconds": seconds}):
             case {"number": int(number), "words": str(words)}:
                 return number, words
-            case {"error": [str(code), str(message), str(hint)]}:
-                raise LocalError(code, message, hint)
+            case {"error": [str(code), str(reason), str(hint)]}:
+                raise LocalError(code, reason, hint)
     raise LocalError("code-failed", "the process that serves codes did not answer", "try again")
 
 
@@ -66,21 +63,14 @@ def _connect_or_spawn(port: int, group: int | None) -> socket.socket:
         return _connect_local(port)
     command = [sys.executable, "-P", "-m", "smeg.edges.serving.code_server", str(port)]
     command += [str(group)] if group is not None else []
-    process = subprocess.Popen(
-        command,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,
-        cwd="/",
-        start_new_session=True,
-    )
+    process = Popen(command, stdin=DEVNULL, stdout=PIPE, stderr=DEVNULL, cwd="/", start_new_session=True)
     assert process.stdout is not None
     with process.stdout as output:
-        error = output.readline().decode().strip()
+        startup_report = output.readline().decode().strip()
     try:
         return _connect_local(port)
     except OSError:
-        message = f"cannot serve codes on TCP port {port}: {error or 'the process for it failed'}"
+        message = f"cannot serve codes on TCP port {port}: {startup_report or 'the process for it failed'}"
         hint = "free the port, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("code-failed", message, hint) from None
 

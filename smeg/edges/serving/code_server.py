@@ -29,7 +29,7 @@ import orjson
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.routers.port_mapping import PortMappings
-from smeg.edges.serving.callers import is_in_group
+from smeg.edges.serving.callers import is_authorised
 from smeg.edges.serving.code_offering import local_address
 from smeg.edges.serving.nobody import become_nobody
 from smeg.errors import LocalError, RemoteError
@@ -160,9 +160,8 @@ class CodeServer:
         # asyncio's server would call listen(2) again, and clients' SO_PEERCRED would then show the user `nobody`.
         while True:
             connection, _ = await asyncio.get_running_loop().sock_accept(local)
-            await self._serve_local(
-                port, *await asyncio.open_unix_connection(sock=connection, limit=MAX_LOCAL_REQUEST_BYTES)
-            )
+            reader, writer = await asyncio.open_unix_connection(sock=connection, limit=MAX_LOCAL_REQUEST_BYTES)
+            await self._serve_local(port, reader, writer)
 
     async def _serve_local(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Handle one request on the local socket.
@@ -170,7 +169,7 @@ class CodeServer:
         - `{"token", "seconds"}` registers a token. The response is `{"number", "words"}` or `{"error"}`.
         - `{"router": true}` requests a port mapping. The response is `{"opened"}` with the endpoint, or null.
         """
-        if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
+        if is_authorised(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
             with suppress(OSError, ValueError, TimeoutError):
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                     request = parse_json(await reader.readline())

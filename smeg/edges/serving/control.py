@@ -44,9 +44,8 @@ class ControlServer:
         """`group` names the control group (default: `smeg-api`, if it exists), and `viewers` the read-only group."""
         address = socket_address(path)
         self._socket_file = ExitStack()
-        bound, (self._group, self._viewers) = self._socket_file.enter_context(
-            bound_control_socket(path, group, viewers)
-        )
+        bound, groups = self._socket_file.enter_context(bound_control_socket(path, group, viewers))
+        self._group, self._viewers = groups
         self._context = zmq.Context()
         self.dropped = 0
         """Replies that were dropped because the client had disconnected or was not reading."""
@@ -116,9 +115,9 @@ class ControlServer:
         if caller is None:
             raise RemoteError("no-permission", "libzmq does not say which user has sent this request")
         # Without a viewers group, file permissions admit only callers with full access.
-        if caller.is_in(self._group, if_unknown=self._viewers is None):
+        if caller.is_authorised(self._group, if_unknown=self._viewers is None):
             return False
-        if not caller.is_in(self._viewers):
+        if not caller.is_authorised(self._viewers):
             raise RemoteError("no-permission", "this process is not in a group that may use the socket")
         return True
 

@@ -1,4 +1,7 @@
-"""Sends requests to the daemon's control socket (`control.py`), and fails at once if no daemon is listening."""
+"""Sends requests to the daemon's control socket (`control.py`), and fails at once if no daemon is listening.
+
+The machine is *down* from `smeg-cli down` until `smeg-cli up`. Errors then say so, because root's daemon cannot run.
+"""
 
 from __future__ import annotations
 
@@ -85,12 +88,12 @@ def send(path: Path, request: Call[R], timeout: float) -> R:
 
 
 def default_socket() -> Path:
-    """The socket of this user's daemon, or of root's daemon if only that exists."""
+    """This user's socket. If it is missing, root's instead, provided that its folder exists or the machine is down."""
     if (runtime_dir := os.environ.get("SMEG_RUNTIME_DIR", "")).startswith("/"):
         return control_socket(Path(runtime_dir))
-    own_socket = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
-    root_socket = control_socket(default_folders(True, {})[1])
-    return root_socket if not own_socket.exists() and (root_socket.parent.exists() or is_down()) else own_socket
+    _, own_runtime_dir = default_folders(root=os.geteuid() == 0, environ=os.environ)
+    own_socket = control_socket(own_runtime_dir)
+    return SOCKET if not own_socket.exists() and (SOCKET.parent.exists() or is_down()) else own_socket
 
 
 def _poll_timeout_ms(seconds_left: float) -> int:
@@ -112,7 +115,7 @@ def _check_listening(path: Path) -> None:
         status = path.stat()
         if not stat.S_ISSOCK(status.st_mode):
             raise _not_running_error(path, "is not a socket")
-        if os.geteuid() not in (0, status.st_uid) and status.st_uid != 0 and not _is_open_to_own_group(status):
+        if not _may_use(status):
             raise _no_permission_error(path)
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
             probe.setblocking(False)
@@ -148,6 +151,8 @@ def _no_permission_error(path: Path) -> LocalError:
     return LocalError("no-permission", f"user {os.geteuid()} has no permission to use {path}", hint)
 
 
-def _is_open_to_own_group(status: os.stat_result) -> bool:
-    """Whether the socket has mode 0660 and belongs to one of this process's groups."""
-    return stat.S_IMODE(status.st_mode) == SOCKET_MODE and status.st_gid in {os.getegid(), *os.getgroups()}
+def _may_use(status: os.stat_result) -> bool:
+    """Root may use any socket, and others root's, their own, or one that is shared with one of their groups. Any other
+    belongs to another user's daemon, which is not trusted with this user's requests."""
+    is_shared = stat.S_IMODE(status.st_mode) == SOCKET_MODE and status.st_gid in {os.getegid(), *os.getgroups()}
+    return os.geteuid() == 0 or status.st_uid in (0, os.geteuid()) or is_shared

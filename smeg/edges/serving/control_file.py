@@ -15,16 +15,8 @@ from typing import NamedTuple
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder
 from smeg.edges.disk.lock import StateLock
-from smeg.edges.serving.control_group import (
-    VIEWERS,
-    close_to_groups,
-    default_group,
-    find_group,
-    give_to_group,
-    let_group_connect,
-    let_group_enter,
-    open_to_group,
-)
+from smeg.edges.serving import control_group
+from smeg.edges.serving.control_group import VIEWERS
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import BindControlSocket
 from smeg.errors import LocalError
@@ -51,9 +43,9 @@ def _bind_locally(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tu
         own_file = _bind(bound, path)
         try:
             if groups.full_access is not None:
-                give_to_group(path, groups.full_access)
+                control_group.give_to_group(path, groups.full_access)
             if groups.viewers is not None:
-                let_group_connect(path, groups.viewers)
+                control_group.let_group_connect(path, groups.viewers)
             yield bound, groups
         finally:
             # systemd removes the folder and its lock when the service stops, so another daemon may own the path now.
@@ -67,20 +59,20 @@ bound_control_socket = root_helper.here_or_in_helper(_bind_locally, _bind_via_he
 
 
 def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:
-    full_access = find_group(group) if group else default_group()
+    full_access = control_group.find_group(group) if group else control_group.default_group()
     if full_access is not None:
         try:
-            open_to_group(folder, full_access)
+            control_group.open_to_group(folder, full_access)
         except LocalError:
             # The default group is optional, unlike a configured one.
             if group:
                 raise
             full_access = None
     if full_access is None:
-        close_to_groups(folder)
+        control_group.close_to_groups(folder)
         ensure_private_folder(folder)
-    read_only = default_group(viewers)
-    may_enter = read_only is not None and let_group_enter(folder, read_only)
+    read_only = control_group.default_group(viewers)
+    may_enter = read_only is not None and control_group.let_group_enter(folder, read_only)
     return ControlGroups(full_access, read_only if may_enter else None)
 
 

@@ -15,14 +15,8 @@ from functools import partial
 from ipaddress import IPv6Address
 
 from smeg.edges.netlink.conntrack import original_destination
-from smeg.edges.serving.dns_server import (
-    IDLE_TIMEOUT,
-    MAX_CONNECTIONS,
-    MAX_QUERY_BYTES,
-    UDP_BATCH,
-    ReceivedQuery,
-    tcp_queries,
-)
+from smeg.edges.serving import dns_server
+from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, UDP_BATCH, ReceivedQuery, tcp_queries
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
 
 MAX_PENDING, MAX_PENDING_PER_CLIENT = 512, 192
@@ -64,7 +58,7 @@ class ExitDnsListener(TcpServer):
             bind_to_interface(self._udp, interface)
             self._udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             self._udp.bind((str(_ALL_ADDRESSES), port))
-            super().__init__(_ALL_ADDRESSES, port, MAX_CONNECTIONS, IDLE_TIMEOUT, interface)
+            super().__init__(_ALL_ADDRESSES, port, dns_server.MAX_CONNECTIONS, dns_server.IDLE_TIMEOUT, interface)
         except OSError:
             self._udp.close()
             raise

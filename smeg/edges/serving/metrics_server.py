@@ -74,9 +74,8 @@ def _awaits_page(connection: Connection) -> bool:
 def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
     content = text.encode()
     content_type = CONTENT_TYPE if status is HTTPStatus.OK else "text/plain; charset=utf-8"
-    head = (
-        f"HTTP/1.1 {status.value} {status.phrase}\r\nContent-Type: {content_type}\r\nContent-Length: {len(content)}\r\n"
-    )
+    status_line = f"HTTP/1.1 {status.value} {status.phrase}\r\n"
+    head = f"{status_line}Content-Type: {content_type}\r\nContent-Length: {len(content)}\r\n"
     extra = "Allow: GET, HEAD\r\n" if status is HTTPStatus.METHOD_NOT_ALLOWED else ""
     connection.unsent += f"{head}{extra}Connection: close\r\n\r\n".encode()
     connection.unsent += b"" if connection.unread.startswith(b"HEAD ") else content

@@ -21,6 +21,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 from ipaddress import IPv6Address
+from typing import NamedTuple
 
 from smeg.documents.addresses import NODE_ID_LENGTH
 from smeg.edges.ssh.accounts import Account, ssh_accounts
@@ -61,6 +62,22 @@ class Login:
     """The fingerprint of the host key that ssh has verified."""
 
 
+class _SavedLogin(NamedTuple):
+    destination: str
+    port: int
+    settings: list[Setting]
+    has_host_key: bool
+
+
+def _parse_saved(text: str) -> _SavedLogin | None:
+    if (first_line := _FIRST_LINE.match(text)) is None:
+        return None
+    rest = text[first_line.end() :]
+    settings = [Setting("port", first_line["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
+    key_lines = _SETTING.sub("", rest).strip()
+    return _SavedLogin(first_line["destination"], int(first_line["port"]), settings, has_host_key=bool(key_lines))
+
+
 def read_login(connection: Connection) -> Login:
     port = connection.accepted_at.port if connection.accepted_at else None
     return Login(connection.account, connection.destination, connection.options, port, connection.fingerprint)
@@ -73,9 +90,9 @@ def save_login(login: Login, node: str, address: IPv6Address) -> None:
     replaced, and the mesh address must present the host key that ssh has verified. Raises `LocalError`.
     """
     for account in ssh_accounts():
-        saved = _FIRST_LINE.match(_run_on_file(account, node, _READ_SCRIPT))
-        if saved and _host_and_port(saved["destination"]) != _host_and_port(login.destination):
-            message = f"{_login_file(account, node)} has the login {saved['destination']} for this member"
+        saved = _parse_saved(_run_on_file(account, node, _READ_SCRIPT))
+        if saved and _host_and_port(saved.destination) != _host_and_port(login.destination):
+            message = f"{_login_file(account, node)} has the login {saved.destination} for this member"
             raise LocalError("other-login", message, "if that is this machine, delete the file and run `add` again")
     settings = login_settings(login.account, Destination.parse(login.destination), login.options)
     values, old_text = dict(settings), _run_on_file(login.account, node, _READ_SCRIPT)
@@ -98,8 +115,8 @@ def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text
         raise LocalError("ssh-failed", "ssh does not say which host key it has verified")
     likeliest = login.accepted_port or dialled_port
     ports = list(dict.fromkeys([likeliest, dialled_port]))
-    saved = _FIRST_LINE.match(saved_text)
-    if saved and int(saved["port"]) == likeliest and (key := _host_keys(saved_text).get(login.fingerprint)):
+    saved = _parse_saved(saved_text)
+    if saved and saved.port == likeliest and (key := _host_keys(saved_text).get(login.fingerprint)):
         return likeliest, key
     shows_other_keys = False
     for port in ports:
@@ -137,43 +154,37 @@ def log_in_to_member(
     """Log in at a member's mesh address, with its saved login, or else with the ssh config for its `names`. `user` and
     the `given` settings take precedence. Raises `LocalError`."""
     if user:
-        _check_user(user, address)
+        Destination.parse(f"{user}@{address}")  # Refuses characters that a shell would interpret.
         given = [Setting("user", user), *given]
-
-    def connect(account: Account, destination: str, settings: Sequence[Setting], has_saved_key: bool) -> Connection:
-        options = [*_MESH_OPTIONS, f"-oHostName={address}", *as_options(settings)]
-        if has_saved_key:
-            options += as_options([Setting("userknownhostsfile", _login_file(account, node).replace("%", "%%"))])
-            options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
-        # Release 1.4 let ssh store host keys under the address. An alias would hide a change of such a key.
-        if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):
-            options.append(f"-oHostKeyAlias={node}")
-        users = [value for keyword, value in settings if keyword == "user"]
-        return Connection.open(account, destination, options, label=f"{users[0]}@{node}" if users else node)
+    for account in accounts:
+        if text := _run_on_file(account, node, _READ_SCRIPT):
+            if (saved := _parse_saved(text)) is None:
+                message = f"the first line of {_login_file(account, node)} is not `# [USER@]HOST port PORT`"
+                raise LocalError("file-failed", message, "delete the file, and give --user")
+            return _connect(account, node, address, [*given, *saved.settings], saved)
 
     def connect_unsaved(account: Account) -> Connection:
-        settings = member_settings(account, names) if names else []
-        return connect(account, str(address), [*given, *settings], has_saved_key=False)
+        configured = member_settings(account, names) if names else []
+        return _connect(account, node, address, [*given, *configured], saved=None)
 
-    for account in accounts:
-        text = _run_on_file(account, node, _READ_SCRIPT)
-        if not text:
-            continue
-        first_line = _FIRST_LINE.match(text)
-        if first_line is None:
-            message = f"the first line of {_login_file(account, node)} is not `# [USER@]HOST port PORT`"
-            raise LocalError("file-failed", message, "delete the file, and give --user")
-        rest = text[first_line.end() :]
-        saved = [Setting("port", first_line["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
-        has_saved_key = bool(_SETTING.sub("", rest).strip())
-        # The user has typed the destination, so it may select a section of ~/.ssh/config.
-        return connect(account, first_line["destination"], [*given, *saved], has_saved_key)
     return first_accepted(accounts, connect_unsaved)
 
 
-def _check_user(user: str, address: IPv6Address) -> None:
-    """Raises `LocalError` if the name has characters that a shell would interpret."""
-    Destination.parse(f"{user}@{address}")
+def _connect(
+    account: Account, node: str, address: IPv6Address, settings: Sequence[Setting], saved: _SavedLogin | None
+) -> Connection:
+    # The user has typed a saved destination, so it may select a section of ~/.ssh/config.
+    destination = saved.destination if saved else str(address)
+    has_saved_key = saved is not None and saved.has_host_key
+    options = [*_MESH_OPTIONS, f"-oHostName={address}", *as_options(settings)]
+    if has_saved_key:
+        options += as_options([Setting("userknownhostsfile", _login_file(account, node).replace("%", "%%"))])
+        options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
+    # Release 1.4 let ssh store host keys under the address. An alias would hide a change of such a key.
+    if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):
+        options.append(f"-oHostKeyAlias={node}")
+    users = [value for keyword, value in settings if keyword == "user"]
+    return Connection.open(account, destination, options, label=f"{users[0]}@{node}" if users else node)
 
 
 def _login_file(account: Account, node: str) -> str:

@@ -25,11 +25,12 @@ class Setting(NamedTuple):
 
 
 class MeshNames(NamedTuple):
-    """The names under which a member may have a section in `~/.ssh/config`: `NAME.ZONE` and `NODE.ZONE`."""
+    """The names under which a member may have a section in `~/.ssh/config`: `NAME.ZONE` and `NODE-ID.ZONE`."""
 
     name: str | None
     """None if the name might mean another machine, too."""
     node: str
+    """The node id."""
     zone: str
     """Such as `home.smeg`."""
 
@@ -68,29 +69,31 @@ def non_default_keys(account: Account, settings: Sequence[Setting]) -> list[Sett
 
 
 def member_settings(account: Account, names: MeshNames) -> list[Setting]:
-    """The settings in the user's ssh config that are specific to a member or its mesh. Raises `LocalError`.
+    """The settings in the user's ssh config that are specific to a member or its mesh. Settings for all hosts are
+    omitted, so that they do not override a section for the member's address. Raises `LocalError`."""
+    for_all_hosts = _settings_of(account, f"{names.node}.invalid")
+    by_id = _settings_of(account, f"{names.node}.{names.zone}")
+    by_name = _settings_by_name(account, names, for_all_hosts) if names.name is not None else []
+    merged = by_name + [each for each in by_id if each.keyword not in dict(by_name)]
+    return _limit_host_key_checking(_differing(merged, for_all_hosts))
 
-    A member chooses its own name, and could match a pattern meant for other hosts, such as `Host prod-*`. So a setting
-    counts only if the same name under `.invalid` does not get it too. Settings for all hosts are omitted, so that they
-    do not override a section for the member's address.
-    """
 
-    def settings_of(host: str) -> list[Setting]:
-        return login_settings(account, Destination(None, host, None), ["-oCanonicalizeHostname=no"])
+def _settings_by_name(account: Account, names: MeshNames, for_all_hosts: Sequence[Setting]) -> list[Setting]:
+    """A member chooses its own name, and could match a pattern meant for other hosts, such as `Host prod-*`. So a
+    setting counts only if the same name under `.invalid` does not get it too."""
+    from_patterns = _differing(_settings_of(account, f"{names.name}.invalid"), for_all_hosts)
+    return [each for each in _settings_of(account, f"{names.name}.{names.zone}") if each not in from_patterns]
 
-    global_settings, effective = settings_of(f"{names.node}.invalid"), settings_of(f"{names.node}.{names.zone}")
-    if names.name is not None:
-        pattern_matches = set(_differing(settings_of(f"{names.name}.invalid"), global_settings))
-        by_name = [each for each in settings_of(f"{names.name}.{names.zone}") if each not in pattern_matches]
-        effective = by_name + [each for each in effective if each.keyword not in dict(by_name)]
-    specific = _differing(effective, global_settings)
-    # The host key is stored under the node id, so it is unknown at first. A changed key is never accepted.
-    accepts_new = (
-        [Setting(_HOST_KEY_CHECKING, "accept-new")]
-        if dict(specific).get(_HOST_KEY_CHECKING) in ("accept-new", "false")
-        else []
-    )
-    return [each for each in specific if each.keyword != _HOST_KEY_CHECKING] + accepts_new
+
+def _settings_of(account: Account, host: str) -> list[Setting]:
+    return login_settings(account, Destination(None, host, None), ["-oCanonicalizeHostname=no"])
+
+
+def _limit_host_key_checking(settings: Sequence[Setting]) -> list[Setting]:
+    """The host key is stored under the node id, so it is unknown at first. A changed key is never accepted."""
+    others = [each for each in settings if each.keyword != _HOST_KEY_CHECKING]
+    accepts_new_keys = dict(settings).get(_HOST_KEY_CHECKING) in ("accept-new", "false")
+    return [*others, Setting(_HOST_KEY_CHECKING, "accept-new")] if accepts_new_keys else others
 
 
 def knows_host_key(account: Account, destination: Destination, options: Sequence[str]) -> bool:

@@ -64,15 +64,7 @@ class CommandSequence:
         self._program = words[0]
         self._output = b""
         try:
-            self._running = subprocess.Popen(
-                words,
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                env=self._environment,
-                cwd="/",
-                start_new_session=True,
-            )
+            self._running = _spawn(words, stdin=subprocess.DEVNULL, output=subprocess.PIPE, env=self._environment)
         except (OSError, ValueError) as error:
             self._fail(f"cannot run: {getattr(error, 'strerror', None) or error}")
             return
@@ -108,21 +100,19 @@ class CommandSequence:
         self.error = f"{self._program} {reason}"
 
 
+def _spawn(words: Sequence[str], stdin: int, output: int, env: Mapping[str, str] | None) -> subprocess.Popen[bytes]:
+    return subprocess.Popen(
+        words, stdin=stdin, stdout=output, stderr=subprocess.STDOUT, env=env, cwd="/", start_new_session=True
+    )
+
+
 def _drain(exited: subprocess.Popen[bytes]) -> None:
     """Start a process that reads and drops further output of a command that has ended. Otherwise its background
     processes would be killed by SIGPIPE as soon as they write."""
     assert exited.stdout is not None
     os.set_blocking(exited.stdout.fileno(), True)
     with suppress(OSError):
-        reader = subprocess.Popen(
-            ["cat"],
-            stdin=exited.stdout,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            env={"PATH": PATH},
-            cwd="/",
-            start_new_session=True,
-        )
+        reader = _spawn(["cat"], stdin=exited.stdout.fileno(), output=subprocess.DEVNULL, env={"PATH": PATH})
         threading.Thread(target=reader.wait, name="command output", daemon=True).start()
 
 

@@ -40,15 +40,9 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
     path = find_program(command[0])
     if path is None:
         return CommandResult("", f"{command[0]} is not installed")
+    argv, environment = [path, *command[1:]], c_locale_environment()
     try:
-        process = subprocess.run(
-            [path, *command[1:]],
-            input=stdin.encode(),
-            capture_output=True,
-            timeout=timeout,
-            check=False,
-            env=c_locale_environment(),
-        )
+        process = subprocess.run(argv, input=stdin.encode(), capture_output=True, timeout=timeout, env=environment)
     except subprocess.TimeoutExpired:
         return CommandResult("", f"{command[0]} did not finish within {timeout:g} s")
     except OSError as error:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import shlex
 import socket
+import stat
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -13,7 +15,6 @@ from smeg.config.configuration import Config, defaults, parse
 from smeg.config.variables import with_variables
 from smeg.default_paths import config_files
 from smeg.edges.system import daemon_user, root_helper
-from smeg.edges.system.hook_run import check_trusted
 from smeg.edges.system.root_requests import ReadConfiguration
 from smeg.errors import LocalError
 from smeg.replacing import replace
@@ -71,6 +72,24 @@ class ConfigSource:
     def _parse_file(self, config_text: ConfigText, default_name: str = "") -> Config:
         base = defaults(socket.gethostname(), self._is_for_system, self._environ)
         return parse(config_text.text, config_text.path, replace(base, name=default_name or base.name))
+
+
+def check_trusted(path: Path) -> None:
+    """Check that only this user and root can write or replace a file, because the commands in it are run.
+
+    Raises `LocalError`: `hooks-exposed`.
+    """
+    real = path.resolve()
+    for each in (real, *real.parents):
+        status = each.stat()
+        sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
+        if status.st_uid not in (0, os.geteuid()):
+            reason, hint = f"{each} belongs to another user", f"chown root {shlex.quote(str(each))}"
+        elif status.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky:
+            reason, hint = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
+        else:
+            continue
+        raise LocalError("hooks-exposed", f"the configuration contains commands to run, but {reason}", hint)
 
 
 class _SourceInHelper(ConfigSource):

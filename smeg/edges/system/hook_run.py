@@ -1,17 +1,13 @@
-"""Runs a hook such as `postUp`, and checks that the configuration file with its commands can be trusted."""
+"""Runs a hook such as `postUp` in the background: in this process, or in the root helper if the daemon has one."""
 
 from __future__ import annotations
 
-import os
-import shlex
-import stat
 from collections.abc import Iterable, Mapping
-from pathlib import Path
 
 from smeg.edges.system import root_helper
 from smeg.edges.system.command_sequence import PATH, CommandSequence
 from smeg.edges.system.root_requests import RunHook
-from smeg.errors import LocalError, Problem
+from smeg.errors import Problem
 from smeg.model.host_setup.hooks import NAME_VARIABLES, Command, Hook, Hooks
 from smeg.problems.interfaces import HOOK_FAILED
 
@@ -65,21 +61,3 @@ start_hook = root_helper.here_or_in_helper(run_hook, _run_in_helper)
 
 def _timeout_of(hooks: Hooks, hook: Hook) -> float:
     return hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(hooks.limit, MAX_DOWN_HOOK_SECONDS)
-
-
-def check_trusted(path: Path) -> None:
-    """Check that only this user and root can write or replace a file, because the commands in it are run.
-
-    Raises `LocalError`: `hooks-exposed`.
-    """
-    real = path.resolve()
-    for each in (real, *real.parents):
-        status = each.stat()
-        sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
-        if status.st_uid not in (0, os.geteuid()):
-            reason, hint = f"{each} belongs to another user", f"chown root {shlex.quote(str(each))}"
-        elif status.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky:
-            reason, hint = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
-        else:
-            continue
-        raise LocalError("hooks-exposed", f"the configuration contains commands to run, but {reason}", hint)

@@ -46,8 +46,10 @@ def arguments_of(pid: int) -> list[str]:
 
 
 def path_option(arguments: list[str], option: str) -> Path | None:
-    pairs = (*pairwise(arguments), *(word.partition("=")[::2] for word in arguments))
-    return next((Path(value) for name, value in pairs if name == option and value), None)
+    """The first value of `option`, given as `--option value` or else as `--option=value`."""
+    separate = [value for name, value in pairwise(arguments) if name == option]
+    joined = [word.removeprefix(f"{option}=") for word in arguments if word.startswith(f"{option}=")]
+    return next((Path(value) for value in (*separate, *joined) if value), None)
 
 
 def _read_nul_separated(pid: int, file: str) -> list[str]:

@@ -67,15 +67,18 @@ class RunHook(Request, frozen=True):
 
 
 class WriteHosts(Request, frozen=True):
-    """Call `HostsFile.write`, whose `force` is `last` here. Returns its result, and the file's single-label names."""
+    """Replace the members' lines in a hosts file. Returns whether it was written, and its single-label names."""
 
     file: tuple[str, str]
-    """A `hostsFile` with its `dnsZone`. It must have been configured at some time since the helper's start."""
+    """The path and the DNS zone. They must have been configured at some time since the helper's start."""
     names: list[tuple[Label, Label, list[PackedAddress]]]
+    """Each member's name, the name of its mesh, and its addresses."""
     meshes: dict[Network, tuple[Domain, ...]]
+    """The DNS zones of each mesh, by the mesh's networks."""
     resolvable: list[Label]
     """The single-label names that the host's resolver knows already, and that members therefore do not get."""
     last: bool
+    """Whether this is the last attempt, which writes even while another process has the file open."""
     long_names: tuple[tuple[Domain, list[PackedAddress]], ...] = ()
     """FQDNs with their addresses."""
 
@@ -105,22 +108,27 @@ class ChangeIptables(Request, frozen=True):
 
 
 class PolicyOpening(Struct, frozen=True, forbid_unknown_fields=True):
-    """The mesh traffic that firewalld must allow. `smeg/model/host_setup/firewall_openings.py` explains the fields."""
+    """The traffic that firewalld must allow on one mesh interface, for the IP `family` 4 or 6."""
 
     interface: Interface
     family: int
     between_members: bool
     beyond: bool
+    """Whether to allow packets from members to networks outside the meshes, and the replies."""
     behind: tuple[Network, ...]
+    """The subnets behind this host that may initiate connections into the mesh."""
     routed: tuple[Network, ...]
+    """The networks that are routed through the interface, except default routes."""
 
 
 class EnsurePolicy(Request, frozen=True):
-    """Call `firewalld.Policy.ensure`. Returns its result, and `commands_for_user` for each opening."""
+    """Make firewalld allow exactly `openings`. Returns an error message, and the commands that each one still needs."""
 
     openings: list[PolicyOpening]
     manage: bool
+    """If false, firewalld is only inspected."""
     is_alone: bool
+    """Whether no other daemon runs on this host, so that unknown rules may be removed."""
 
 
 class OpenTun(Request, frozen=True):

@@ -80,7 +80,7 @@ class Systemd:
         self._companions = _COMPANIONS.get(name, ())
         self._drop_ins = _DROP_INS.get(name, {})
         self.log = f"journalctl --unit {name}"
-        """The command that shows why the service did not start."""
+        """The shell command that shows why the service did not start."""
 
     @property
     def at_boot(self) -> bool:
@@ -89,7 +89,7 @@ class Systemd:
 
     def enable_at_boot(self) -> None:
         """Start the service at every boot from now on, if possible."""
-        self._install_units()
+        self._install()
         if self.at_boot:
             _systemctl("enable", self._unit)
 
@@ -98,7 +98,7 @@ class Systemd:
         self._launch("start")
 
     def restart(self) -> None:
-        self._install_units()
+        self._install()
         if _systemctl_output("is-enabled", self._unit) == "enabled":
             # An earlier version may have had fewer units.
             _systemctl("enable", self._unit)
@@ -153,7 +153,8 @@ class Systemd:
     def _property(self, name: str) -> str:
         return _systemctl_output("show", f"--property={name}", "--value", self._unit)
 
-    def _install_units(self) -> None:
+    def _install(self) -> None:
+        """Create the daemon's user, and write the unit files."""
         # Where /etc is read-only, no user can be added, and the daemon stays root.
         if self._name == NAME and can_write(Path("/etc/passwd")):
             _make_user(NAME, "/var/lib/smegmesh")
@@ -198,13 +199,11 @@ class Background:
     def __init__(self, control: Path, log: Path) -> None:
         self._control = control
         self._file = log
+        self.log = f"tail {log}"
+        """The shell command that shows why the daemon did not start."""
         self._log_offset = 0
         """The position in the log at which the output of this process begins, in bytes."""
         self._process: subprocess.Popen[bytes] | None = None
-
-    @property
-    def log(self) -> str:
-        return f"tail {self._file}"
 
     def log_command(self, lines: int) -> list[str]:
         return ["tail", "-n", str(lines), str(self._file)]
@@ -220,13 +219,9 @@ class Background:
                 self._file.replace(self._file.with_suffix(".log.1"))
             with open(os.open(self._file, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o640), "ab") as log:
                 self._log_offset = log.tell()
+                command = [executable_path()]
                 self._process = subprocess.Popen(
-                    [executable_path()],
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    cwd="/",
-                    start_new_session=True,
+                    command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
                 )
         except OSError as error:
             message = f"cannot write {self._file}: {error.strerror}"
@@ -245,9 +240,12 @@ class Background:
         return self._stop(signal.SIGINT)
 
     def _stop(self, how: signal.Signals) -> bool:
-        pid = _listener_pid(self._control)
-        if pid is None:
+        try:
+            pid = listener_at(self._control).pid
+        except OSError:
             return False
+        if not pid:
+            return False  # The daemon is in another PID namespace.
         # If the daemon takes too long, its own SIGALRM kills it. A daemon that hangs sets no alarm.
         process = OtherProcess.find(pid)
         if process is None or process.signal_and_wait(how, MAX_SHUTDOWN_SECONDS):
@@ -332,14 +330,6 @@ def add_to_group(user: str, group: str) -> bool:
             hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
             raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
     return is_new_group
-
-
-def _listener_pid(path: Path) -> int | None:
-    """The PID of the process that listens on a Unix socket; None if there is none."""
-    try:
-        return listener_at(path).pid or None
-    except OSError:
-        return None
 
 
 def _write(path: Path, text: str) -> None:

@@ -16,23 +16,13 @@ from threading import BoundedSemaphore, Thread
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netlink.route_lookup import Egress, egress_for
-from smeg.edges.system.interfaces import (
-    MESH_PREFIX,
-    Address,
-    HostAddress,
-    ipv4_addresses,
-    ipv6_addresses,
-    is_internal,
-    is_tun_or_tap,
-)
+from smeg.edges.system.interfaces import HostAddress, ipv4_addresses, ipv6_addresses, is_internal, is_tun_or_tap
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.edges.underlay import nat64
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.public_addresses import is_public
-
-__all__ = ["MESH_PREFIX"]
 
 RESOLVE_SECONDS = 5.0
 MAX_RESOLVING = 8
@@ -62,18 +52,19 @@ def local_addresses() -> tuple[str, ...]:
 
 
 def _publishable(
-    listed: Sequence[HostAddress[Address]], source: IPv4Address | IPv6Address | None
+    listed: Sequence[HostAddress[IPv4Address] | HostAddress[IPv6Address]], source: IPv4Address | IPv6Address | None
 ) -> list[IPv4Address | IPv6Address]:
     """`local_addresses` for one family. `source` is the source address of packets to the internet."""
     routable = [each for each in listed if each.is_routable and not each.in_mesh]
     external = [each for each in routable if not is_internal(each.interface)]
     preferred: list[IPv4Address | IPv6Address] = [each.address for each in external]
     if source is not None:
-        # An unlisted source is fine, because `ipv4_addresses` has only one address per interface.
-        is_suitable = source in preferred or all(each.address != source for each in listed)
+        # `ipv4_addresses` has only one address per interface, so an unlisted source is fine.
+        is_unlisted = all(each.address != source for each in listed)
+        is_routable = any(each.address == source for each in routable)
         # Some hosts have IPv6 only through a tunnel. Then its address is the only public one, and is used.
-        is_only_public = is_public(source) and not any(map(is_public, preferred))
-        if is_suitable or (is_only_public and any(each.address == source for each in routable)):
+        is_only_public = is_routable and is_public(source) and not any(map(is_public, preferred))
+        if source in preferred or is_unlisted or is_only_public:
             return [source]
     permanent: list[IPv4Address | IPv6Address] = [each.address for each in external if not each.temporary]
     return list(dict.fromkeys(permanent or preferred or [each.address for each in routable]))
@@ -91,18 +82,20 @@ def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
     the result is empty or the member is unresponsive, because the result can only have come from a cache.
     """
     found: tuple[str, ...] = ()
-    is_answered = True
+    has_timed_out = False
     try:
         found = tuple(endpoint.host for endpoint in resolve(host, _ANY_PORT))
     except LocalError as error:
-        is_answered = not isinstance(error, NoAnswerError)
+        has_timed_out = isinstance(error, NoAnswerError)
     if found and not is_unresponsive:
         return found
     egresses = _exit_egresses()
-    uses_exit, is_exit_blocked = bool(egresses), not any(egresses)
-    if not uses_exit or (is_answered and not is_exit_blocked):
-        return found
-    return tuple(dict.fromkeys((*_resolve_directly(host, bypass_cache=True), *found)))
+    if not egresses:
+        return found  # No exit node is in use.
+    is_exit_blocked = all(egress is None for egress in egresses)
+    if is_exit_blocked or has_timed_out:
+        return tuple(dict.fromkeys((*_resolve_directly(host, bypass_cache=True), *found)))
+    return found
 
 
 def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
@@ -189,9 +182,8 @@ def nat64_addresses() -> tuple[str, ...]:
         found = tuple(endpoint.host for endpoint in resolve(nat64.DISCOVERY_NAME, _ANY_PORT))
         if nat64.prefixes(found):
             return found
-    return tuple(
-        host for prefix in nat64.advertised_prefixes() for host in nat64.synthesise(nat64.DISCOVERY_ADDRESS, [prefix])
-    )
+    advertised = nat64.advertised_prefixes()
+    return tuple(host for prefix in advertised for host in nat64.synthesise(nat64.DISCOVERY_ADDRESS, [prefix]))
 
 
 def is_behind_nat(endpoint: Endpoint) -> bool:
@@ -258,9 +250,8 @@ def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> N
     except socket.gaierror as error:
         # No server has responded, perhaps because queries are routed to an exit node that is down.
         is_timeout = error.errno == socket.EAI_AGAIN
-        failure = _unresolvable_error(
-            host, error.strerror or "not a host name", NoAnswerError if is_timeout else LocalError
-        )
+        kind = NoAnswerError if is_timeout else LocalError
+        failure = _unresolvable_error(host, error.strerror or "not a host name", kind)
         direct = _resolve_directly(host, bypass_cache=False) if is_timeout else ()
         results.put(direct or failure)
     except (OSError, UnicodeError) as error:

@@ -68,32 +68,33 @@ class ExitProbe:
     def run(self) -> Problem | None:
         """Blocks. Raises `LocalError` if the exit node does not work, and `OSError` if a route lookup fails. Returns a
         warning if it forwards packets but cannot resolve names."""
-        target, is_from_daemon = self._probe_exit([_mesh_target(address) for address in self._addresses])
+        target = self._probe_exit([_mesh_target(address) for address in self._addresses])
         self._check_own_resolvers()
-        if not is_from_daemon:
+        if target is None:
             return None
         query = dns.message.make_query("1.0.0.127.in-addr.arpa", "PTR", use_edns=0)
         response = self._query(target, query, RESOLVERS_TIMEOUT, repeat_every=ANSWER_TIMEOUT)
         return _NO_RESOLVER_PROBLEM if response is not None and NO_RESOLVER in response.options else None
 
-    def _probe_exit(self, targets: list[_Target]) -> tuple[_Target, bool]:
-        """Run step 2. Returns a working target, and whether the exit node's daemon responded. Raises `LocalError`."""
+    def _probe_exit(self, targets: list[_Target]) -> _Target | None:
+        """Run step 2. Returns a working target for step 4, or None if release 1.2 responded. Raises `LocalError`."""
         unanswered = []
         for target in targets:
             response = self._query(target, query_for_exit(), ANSWER_TIMEOUT)
             if response is None or not self._gets_tcp_response(target):
                 unanswered.append(target)
             elif (node := answering_exit(response)) is None:
-                return target, False
+                return None
             elif node not in self._exits:
                 raise LocalError(NO_ANSWER, "another exit node still gets the traffic of this host", _STATUS_HINT)
         if len(unanswered) == len(targets):
             raise LocalError(NO_ANSWER, "nothing answers through the exit node", _STATUS_HINT)
         # With several exit nodes, the IPv6 query may reach one of release 1.2, which may not respond.
-        if unanswered and (len(self._exits) == 1 or unanswered[0].address.version == 4):
-            message = f"IPv{unanswered[0].address.version} gets no answer through the exit node"
-            raise LocalError(NO_ANSWER, message, _STATUS_HINT)
-        return targets[0], True
+        required_versions = (4, 6) if len(self._exits) == 1 else (4,)
+        for target in unanswered:
+            if (version := target.address.version) in required_versions:
+                raise LocalError(NO_ANSWER, f"IPv{version} gets no answer through the exit node", _STATUS_HINT)
+        return targets[0]
 
     def _check_own_resolvers(self) -> None:
         """Run step 3. Raises `LocalError` if all DNS servers bypass the exit node and none responds."""

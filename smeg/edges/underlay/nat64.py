@@ -80,8 +80,7 @@ def advertised_prefixes() -> tuple[IPv6Network, ...]:
         for _ in range(_MAX_ADVERTISEMENTS if links else 0):
             sock.settimeout(max(0.001, deadline - time.monotonic()))
             advertisement, (_, _, _, link) = sock.recvfrom(2048)
-            found = tuple(read_prefixes(advertisement)) if link in links else ()
-            if found:
+            if link in links and (found := tuple(read_prefixes(advertisement))):
                 return found
     return ()
 

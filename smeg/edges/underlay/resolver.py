@@ -36,8 +36,8 @@ _ANY_IPV4_HOST = Endpoint("192.0.2.1", 9)
 """A documentation address (RFC 5737), used only to look up whether there is an IPv4 default route."""
 
 
-class Resolver:
-    """Caches name and route lookups. Times are monotonic seconds. Only one thread may call the methods."""
+class _NameCache:
+    """Caches name lookups, which run on worker threads. Times are monotonic seconds. For use from one thread."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -46,16 +46,83 @@ class Resolver:
         self._pending: set[str] = set()
         self._unresponsive: set[str] = set()
         """The names that are being re-resolved because their member does not respond."""
-        self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
         self._notify: Callable[[], None] = lambda: None
-        self._networks = LocalNetworks(frozenset(), ())
-        self._networks_read_at = _EXPIRED
         self._pool: ThreadPoolExecutor | None = None
         self._closed = False
 
     def listen(self, resolved: Callable[[], None]) -> None:
         """Call `resolved` from a worker thread when a name has new addresses, or its first lookup has failed."""
         self._notify = resolved
+
+    def network_changed(self) -> None:
+        """Look each name up again when it is next needed."""
+        with self._lock:
+            self._name_cache.update({host: (_EXPIRED, addresses) for host, (_, addresses) in self._name_cache.items()})
+
+    def refresh(self, now: float) -> None:
+        """Like `network_changed`, but the lookups begin at once."""
+        self.network_changed()
+        with self._lock:
+            names = list(self._name_cache)
+        for host in names:
+            self._cached_addresses(host, now)
+
+    def _expire_unresponsive(self, hosts: set[str], now: float) -> None:
+        with self._lock:
+            for host in hosts & self._name_cache.keys():
+                resolved_at, addresses = self._name_cache[host]
+                if now - resolved_at >= MIN_REFRESH_INTERVAL:
+                    self._name_cache[host] = (min(resolved_at, now - CACHE_TIME), addresses)
+                    self._unresponsive.add(host)
+
+    def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+        """The endpoints whose names were looked up and have no address."""
+        with self._lock:
+            failed = {host for host, (_, addresses) in self._name_cache.items() if not addresses} - self._pending
+        return tuple(endpoint for endpoint in endpoints if endpoint.host in failed)
+
+    def close(self) -> None:
+        self._closed = True
+        if self._pool is not None:
+            self._pool.shutdown(wait=False, cancel_futures=True)
+
+    def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
+        """Returns what is cached, and starts a lookup if that is missing or expired."""
+        with self._lock:
+            resolved_at, addresses = self._name_cache.get(host, (_EXPIRED, ()))
+            stale = now - resolved_at > (CACHE_TIME if addresses else RETRY_AFTER)
+            if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
+                self._pending.add(host)
+                if self._pool is None:
+                    self._pool = ThreadPoolExecutor(2, "resolver")
+                self._pool.submit(self._look_up, host)
+        return addresses
+
+    def _look_up(self, host: str) -> None:
+        is_unresponsive = host in self._unresponsive
+        addresses = nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, is_unresponsive)
+        with self._lock:
+            self._unresponsive.discard(host)
+            _, previous = self._name_cache.pop(host, (0.0, None))
+            self._name_cache[host] = (time.monotonic(), addresses or previous or ())
+            self._pending.discard(host)
+            while len(self._name_cache) > MAX_CACHED:
+                oldest, _ = self._name_cache.popitem(last=False)
+                self._unresponsive.discard(oldest)
+        is_first_result = previous is None
+        has_new_addresses = bool(addresses) and addresses != previous
+        if (is_first_result or has_new_addresses) and not self._closed:
+            self._notify()
+
+
+class Resolver(_NameCache):
+    """Turns published endpoints into literal ones, and ranks them by this host's cached routes and links."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
+        self._networks = LocalNetworks(frozenset(), ())
+        self._networks_read_at = _EXPIRED
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """All literal endpoints that may lead to another host, the most promising first: those on a link of this host,
@@ -64,9 +131,8 @@ class Resolver:
         known = tuple(each for each in self.endpoints(endpoints, now) if not networks.is_own(each.host))
         if len(known) < 2:
             return known
-        return tuple(
-            sorted(known, key=lambda each: (not networks.is_on_link(each.host), not self._has_route(each, now)))
-        )
+        ranked = sorted(known, key=lambda each: (not networks.is_on_link(each.host), not self._has_route(each, now)))
+        return tuple(ranked)
 
     def is_own(self, host: str, now: float) -> bool:
         return self._local_networks(now).is_own(host)
@@ -84,25 +150,11 @@ class Resolver:
         """Forget the routes and links of this host, and look each name up again when it is next needed."""
         self._route_cache.clear()
         self._networks_read_at = _EXPIRED
-        with self._lock:
-            self._name_cache.update({host: (_EXPIRED, addresses) for host, (_, addresses) in self._name_cache.items()})
-
-    def refresh(self, now: float) -> None:
-        """Like `network_changed`, but the lookups begin at once."""
-        self.network_changed()
-        with self._lock:
-            names = list(self._name_cache)
-        for host in names:
-            self._cached_addresses(host, now)
+        super().network_changed()
 
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Re-resolve these names early, because their member does not respond and may have moved."""
-        with self._lock:
-            for host in {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)} & self._name_cache.keys():
-                resolved_at, addresses = self._name_cache[host]
-                if now - resolved_at >= MIN_REFRESH_INTERVAL:
-                    self._name_cache[host] = (min(resolved_at, now - CACHE_TIME), addresses)
-                    self._unresponsive.add(host)
+        self._expire_unresponsive({nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)}, now)
         self.endpoints(endpoints, now)
 
     def endpoints(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
@@ -131,7 +183,7 @@ class Resolver:
             found += [Endpoint(host, each.port) for host in hosts] or [each]
         return tuple(dict.fromkeys(found))
 
-    def in_order(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
+    def routable_first(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """Like `endpoints`, but routable endpoints come first, because connecting to the others fails silently.
 
         If there are both IPv4 and IPv6 endpoints, those without a NAT on the path come next. The remote node then sees
@@ -141,49 +193,8 @@ class Resolver:
         if len(known) < 2:
             return known
         is_dual_stack = len({":" in each.host for each in known}) > 1
-        return tuple(
-            sorted(known, key=lambda each: (not self._has_route(each, now), is_dual_stack and is_behind_nat(each)))
-        )
-
-    def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
-        """The endpoints whose names were looked up and have no address."""
-        with self._lock:
-            failed = {host for host, (_, addresses) in self._name_cache.items() if not addresses} - self._pending
-        return tuple(endpoint for endpoint in endpoints if endpoint.host in failed)
-
-    def close(self) -> None:
-        self._closed = True
-        if self._pool is not None:
-            self._pool.shutdown(wait=False, cancel_futures=True)
-
-    def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
-        """Returns what is cached, and starts a lookup if that is missing or expired."""
-        with self._lock:
-            resolved_at, addresses = self._name_cache.get(host, (_EXPIRED, ()))
-            stale = now - resolved_at > (CACHE_TIME if addresses else RETRY_AFTER)
-            if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
-                self._pending.add(host)
-                if self._pool is None:
-                    self._pool = ThreadPoolExecutor(2, "resolver")
-                self._pool.submit(self._look_up, host)
-        return addresses
-
-    def _look_up(self, host: str) -> None:
-        addresses = (
-            nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, host in self._unresponsive)
-        )
-        with self._lock:
-            self._unresponsive.discard(host)
-            _, previous = self._name_cache.pop(host, (0.0, None))
-            self._name_cache[host] = (time.monotonic(), addresses or previous or ())
-            self._pending.discard(host)
-            while len(self._name_cache) > MAX_CACHED:
-                oldest, _ = self._name_cache.popitem(last=False)
-                self._unresponsive.discard(oldest)
-        is_first_result = previous is None
-        has_new_addresses = bool(addresses) and addresses != previous
-        if (is_first_result or has_new_addresses) and not self._closed:
-            self._notify()
+        ranked = sorted(known, key=lambda each: (not self._has_route(each, now), is_dual_stack and is_behind_nat(each)))
+        return tuple(ranked)
 
     def _has_route(self, endpoint: Endpoint, now: float) -> bool:
         checked_at, found = self._route_cache.get(endpoint, (_EXPIRED, False))

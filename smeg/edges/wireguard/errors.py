@@ -64,14 +64,12 @@ def device_gone(name: str) -> LocalError:
 
 
 def interface_taken(name: str, reason: str) -> LocalError:
-    return INTERFACE_TAKEN.error(
-        f"an interface {name} already exists, but does not belong to smeg-node: {reason}", interface=name
-    )
+    message = f"an interface {name} already exists, but does not belong to smeg-node: {reason}"
+    return INTERFACE_TAKEN.error(message, interface=name)
 
 
 def port_in_use(name: str, port: int) -> LocalError:
-    message = f"UDP port {port} is in use, so {name} cannot listen on it"
-    return PORT_IN_USE.error(message)
+    return PORT_IN_USE.error(f"UDP port {port} is in use, so {name} cannot listen on it")
 
 
 def ipv6_disabled(name: str) -> LocalError:

@@ -31,9 +31,14 @@ def route(prefix: str, device: str, kind: str = "unicast") -> ListedRoute:
         ([route("2001:db8:7::/64", "unplugged")], OFFICE, Coverage.NONE, Coverage.WHOLE),
         ([route("2001:db8:7::/64", "smeg-home")], OFFICE, Coverage.NONE, Coverage.NONE),
         ([route("2001:db8:7::/64", "lo", UNREACHABLE)], OFFICE, Coverage.NONE, Coverage.NONE),
-        ([route("2001:db8:7::1/128", "lan", OWN_ADDRESS)], OFFICE, Coverage.BY_DEFAULT, Coverage.BY_DEFAULT),
-        ([route("::/0", "eth0"), route("::/0", "lo", UNREACHABLE)], OFFICE, Coverage.BY_DEFAULT, Coverage.BY_DEFAULT),
-        ([route("::/0", "eth0"), route("2001:db8:7::/64", "unplugged")], OFFICE, Coverage.BY_DEFAULT, Coverage.WHOLE),
+        ([route("2001:db8:7::1/128", "lan", OWN_ADDRESS)], OFFICE, Coverage.INCONCLUSIVE, Coverage.INCONCLUSIVE),
+        (
+            [route("::/0", "eth0"), route("::/0", "lo", UNREACHABLE)],
+            OFFICE,
+            Coverage.INCONCLUSIVE,
+            Coverage.INCONCLUSIVE,
+        ),
+        ([route("::/0", "eth0"), route("2001:db8:7::/64", "unplugged")], OFFICE, Coverage.INCONCLUSIVE, Coverage.WHOLE),
         (
             [route("2001:db8:7::/64", "lan"), route("2001:db8:8::/64", "unplugged")],
             SITES,
@@ -41,7 +46,7 @@ def route(prefix: str, device: str, kind: str = "unicast") -> ListedRoute:
             Coverage.PARTLY,
         ),
         ([route("::/0", "eth0")], DEFAULT, Coverage.WHOLE, Coverage.WHOLE),
-        ([route("2001:db8:7::/64", "lan")], DEFAULT, Coverage.BY_DEFAULT, Coverage.BY_DEFAULT),
+        ([route("2001:db8:7::/64", "lan")], DEFAULT, Coverage.INCONCLUSIVE, Coverage.INCONCLUSIVE),
         ([route("fe80::/64", "eth0"), route("ff00::/8", "eth0")], DEFAULT, Coverage.NONE, Coverage.NONE),
     ],
 )
@@ -73,7 +78,7 @@ def test_a_network_is_reached_whole_if_one_route_holds_all_of_it(
 
 
 def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_comes_back_after_a_while() -> None:
-    whole, default = (Coverage.WHOLE, Coverage.WHOLE), (Coverage.BY_DEFAULT, Coverage.BY_DEFAULT)
+    whole, default = (Coverage.WHOLE, Coverage.WHOLE), (Coverage.INCONCLUSIVE, Coverage.INCONCLUSIVE)
     offered, now = OfferedNetworks([OFFICE, SITES]), 0.0
 
     def lost_after(
@@ -98,5 +103,5 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
 
 def test_a_host_that_starts_with_its_link_unplugged_offers_nothing_there() -> None:
     offered = OfferedNetworks([OFFICE])
-    assert offered.record({OFFICE: (Coverage.BY_DEFAULT, Coverage.WHOLE)}, 0.0)
+    assert offered.record({OFFICE: (Coverage.INCONCLUSIVE, Coverage.WHOLE)}, 0.0)
     assert offered.lost == {OFFICE}

@@ -12,7 +12,7 @@ from smeg.edges.underlay.resolver import CACHE_TIME, Resolver
 
 
 def dialling_order(*endpoints: str) -> list[str]:
-    return [str(each) for each in Resolver().in_order(tuple(map(parse_endpoint, endpoints)), 0.0)]
+    return [str(each) for each in Resolver().routable_first(tuple(map(parse_endpoint, endpoints)), 0.0)]
 
 
 def endpoints_after_a_refresh() -> list[str]:
@@ -36,10 +36,10 @@ def orders_with_two_nat64_prefixes(endpoint: str, wait_seconds: float) -> list[l
     resolver.listen(known.set)
     for prefix in ("2001:db8:64::", "2001:db8:65::"):
         pathlib.Path("/etc/hosts").write_text(f"{prefix}192.0.0.170 ipv4only.arpa\n")
-        resolver.in_order(endpoints, time.monotonic() + later)
+        resolver.routable_first(endpoints, time.monotonic() + later)
         known.wait(wait_seconds)
         known.clear()
         later += CACHE_TIME + 1
-        orders.append([str(each) for each in resolver.in_order(endpoints, time.monotonic())])
+        orders.append([str(each) for each in resolver.routable_first(endpoints, time.monotonic())])
     resolver.close()
     return orders
