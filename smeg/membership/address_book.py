@@ -2,7 +2,7 @@
 
 A connection authenticates one CURVE (ZeroMQ transport) key, and that key alone determines the sender of a message. A
 connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or respond to a
-dial.
+dial. `Members.rings` has a mesh's peers and clients in key order.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class AddressBook:
         """Whether an address is in a directly connected subnet. The owner of the address book sets this."""
 
     def members_changed(self, message: m.MembersChanged) -> None:
-        self._members[message.mesh] = message.with_hidden
+        self._members[message.mesh] = message.with_hidden  # Includes the ephemeral members that are offline.
         self._reflectors.pop(message.mesh, None)
 
     def mesh_stopped(self, mesh: str) -> None:
@@ -104,7 +104,6 @@ class AddressBook:
         return {curve: members[members.curves[curve]] for curve in curves if curve in members.curves}
 
     def holder(self, mesh: str, curve: bytes) -> NodeKey | None:
-        """The member of a mesh that holds this key."""
         members = self._members.get(mesh)
         return members.holder(curve) if members is not None else None
 
@@ -119,7 +118,7 @@ class AddressBook:
         return [(mesh, holder) for mesh, holder in holders if holder is not None]
 
     def may_dial(self, curve: bytes) -> bool:
-        """False if the key's holder is a member in all of its meshes, and may be a peer in none of them."""
+        """True if the key's holder is not a known member, or its certificate allows the peer role, in any mesh."""
         holders = [self.holders(mesh, [curve]).get(curve) for mesh in self.meshes_of(curve)]
         return not holders or any(holder is None or holder.may_be_peer for holder in holders)
 
@@ -129,7 +128,7 @@ class AddressBook:
         return roles == {Role.CLIENT} if roles else None
 
     def is_undiallable(self, node: NodeKey) -> bool:
-        """Whether a node accepts no inbound connections in any mesh."""
+        """Whether a node accepts no inbound connections in any mesh. That includes a node that is in no mesh."""
         known = (members[node] for members in self._members.values() if node in members)
         return all(member.role is Role.CLIENT or member.is_undiallable_peer for member in known)
 
@@ -138,17 +137,13 @@ class AddressBook:
         return members is not None and members.rings.is_peer(node)
 
     def is_metered(self, node: NodeKey) -> bool:
-        """Whether a node is on a metered link."""
         return any(node in members.metered for members in self._members.values())
 
     def endpoints_of(self, curve: bytes) -> tuple[Endpoint, ...]:
         """The gossip endpoints of a key's holder. Empty if it is a client in all its meshes."""
-        endpoints: list[Endpoint] = []
-        for mesh, holder in self.members_with(curve):
-            member = self._members[mesh][holder]
-            if member.role is Role.PEER:
-                endpoints += self._gossip_endpoints(mesh, member)
-        return tuple(dict.fromkeys(endpoints))
+        holders = ((mesh, self._members[mesh][node]) for mesh, node in self.members_with(curve))
+        peers = ((mesh, member) for mesh, member in holders if member.role is Role.PEER)
+        return tuple(dict.fromkeys(each for mesh, peer in peers for each in self._gossip_endpoints(mesh, peer)))
 
     def _gossip_endpoints(self, mesh: str, member: Member) -> tuple[Endpoint, ...]:
         code_endpoint = self._code_endpoints.get(mesh, {}).get(member.certified.curve)
@@ -157,9 +152,7 @@ class AddressBook:
     def peers(self, but: NodeKey) -> Iterator[bytes]:
         """The CURVE keys of all peers, except the node `but`."""
         for members in self._members.values():
-            for key, member in members.items():
-                if member.role is Role.PEER and key != but:
-                    yield member.certified.curve
+            yield from (each.certified.curve for key, each in members.items() if each.role is Role.PEER and key != but)
 
     def best_peers(self, mesh: str, own: NodeKey, count: int) -> list[Member]:
         """The peers that the node `own` is most likely to reach. Peers that cannot be dialled are left out, unless
@@ -175,6 +168,7 @@ class AddressBook:
         member = members.get(key) if members is not None else None
         if member is None:
             raise RemoteError("unknown-member", "the message is for a node that is no longer a member")
+        # A node that only acts as a client, although its certificate allows the peer role, may still be dialled.
         if not member.may_be_peer and member.role is Role.CLIENT:
             return ConnectionTarget(member.certified.curve, ())
         # Also try the endpoints from tokens and other hosts: the member may have moved since it signed its record.

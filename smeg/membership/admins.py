@@ -2,7 +2,8 @@
 
 A removal by the root key is always valid. A removal by an admin is valid, unless that admin was itself validly removed
 and the document was not listed as still valid. If admins remove each other, the more senior one stays. The result
-depends only on the set of documents, not on their arrival order.
+depends only on the set of documents, not on their arrival order. A `serial` is a timestamp that orders certificates
+and removals.
 """
 
 from __future__ import annotations
@@ -49,7 +50,8 @@ class Admins:
         self._removals: list[AdminRemoval] = []
 
     def is_in_force(self, admin: bytes, document: bytes) -> bool:
-        """Whether the document `document` under the admin certificate `admin` is valid. Both are hashes."""
+        """Whether no removal voids `document`, which was signed under the admin certificate `admin`. Both are hashes.
+        This verifies no signature or certificate, and no removal applies to an unknown certificate."""
         certificate = self._chain.issuer(admin)
         if not isinstance(certificate, AdminCertificate):
             return True
@@ -90,8 +92,8 @@ class Admins:
 
 
 def is_founder(node: CertifiedNode, admin: AdminCertificate) -> bool:
-    """Whether a node has created the mesh with this admin key, which is not the node's own key. No peer has admitted
-    such a node, and its certificate has the serial of the admin's certificate, even after a renewal."""
+    """Whether `node` created the mesh, with `admin` as its first admin certificate. No peer has countersigned the
+    founder's certificate. The two certificates have different keys, but the same serial even after a renewal."""
     return node.countersigner is None and node.serial == admin.serial
 
 

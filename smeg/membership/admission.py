@@ -48,7 +48,8 @@ class MembershipEnded(RemoteError):
 
 
 class Admission:
-    """Answers joining nodes. `identity` and `curve` are this node's secret keys, and `wall` returns Unix time."""
+    """Answers joining nodes. It is built with this node's secret keys, while the methods take the joining node's public
+    `curve` key. The owner keeps `clock_error`, `credential` and `tokens_since` current. `wall` returns Unix time."""
 
     def __init__(self, store: DocumentStore, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
         self._chain = store.chain
@@ -57,7 +58,7 @@ class Admission:
         self._gc = store.gc
         self._verifier = store.verifier
         self._identity = identity
-        self._curve = curve
+        self._own_curve_secret = curve
         self._wall = wall
         self.clock_error = 0
         """Seconds by which this host's clock is ahead of those of most members."""
@@ -83,14 +84,15 @@ class Admission:
         """The payloads for a node that was admitted: its certificates, and before them
 
         - the access rules (ACL), so that the node enforces them from its first tunnel on;
-        - its documents from an earlier membership, because its counter has to continue above theirs.
+        - its documents from an earlier membership, because its counter has to continue above theirs. These include its
+          newest annex, a signed document that a node publishes beside its record.
         """
         rules: dict[bytes, None] = {}
         for document in self._replica.admin_documents.values():
             if isinstance(document, SettingPart) and document.setting == SETTING:
                 rules.update(dict.fromkeys(self._chain.with_issuers(document)))
-        newest_annex = self._replica.sorted_annexes(certified.node)[-1:]
-        earlier = (*self._replica.statements(certified.node), *newest_annex)
+        record_and_removals = self._replica.statements(certified.node)
+        earlier = (*record_and_removals, *self._replica.sorted_annexes(certified.node)[-1:])
         certificates = self._chain.ancestry([certified.credential])
         return chunks(PayloadKind.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
 
@@ -104,7 +106,7 @@ class Admission:
         admin, invite = map(self._verifier.read, documents)
         if not isinstance(admin, AdminCertificate) or not isinstance(invite, InviteCertificate):
             raise RemoteError("malformed", "the request has no invitation")
-        if not verify(invite.key, proof, token_proof_message(curve, x25519_public(self._curve))):
+        if not verify(invite.key, proof, token_proof_message(curve, x25519_public(self._own_curve_secret))):
             raise RemoteError("no-possession", "the holder of the token did not sign this request")
         self._chain.verify_invite(invite, {admin.document.hash: admin})
         return chunks(PayloadKind.CREDENTIAL, [*self._chain.ancestry([self._own_certified().credential]), _END_MARKER])
@@ -120,9 +122,8 @@ class Admission:
         if admitted_before is not None:
             return admitted_before
         self._check_token(certificate, invite)
-        signed = new_countersignature(
-            certificate.document, own.credential, self._timestamp(invite, own), self._identity
-        )
+        timestamp = self._timestamp(invite, own)
+        signed = new_countersignature(certificate.document, own.credential, timestamp, self._identity)
         countersignature = self._verifier.read(signed.raw)
         assert isinstance(countersignature, Countersignature)
         return self._chain.verify_credential(signed.hash, {**attached, signed.hash: countersignature})
@@ -163,22 +164,21 @@ class Admission:
     def _check_keys(self, certificate: NodeCertificate, proof: bytes, curve: bytes) -> None:
         if certificate.curve != curve:
             raise RemoteError("key-mismatch", "the certificate names another CURVE key than this connection uses")
-        if proof != possession_proof(self._curve, certificate.wireguard, certificate.document.raw):
+        if proof != possession_proof(self._own_curve_secret, certificate.wireguard, certificate.document.raw):
             raise RemoteError("no-possession", "the holder of the WireGuard key did not sign this request")
         if certificate.proof and not certificate.proven:
             raise RemoteError("no-possession", "the certificate does not prove that its holder has both of its keys")
-        for member in self._roster.members.values():
-            if member.key != certificate.key and (
-                member.certified.wireguard == certificate.wireguard or member.certified.curve == certificate.curve
-            ):
-                raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
+        others = (member.certified for member in self._roster.members.values() if member.key != certificate.key)
+        if any(other.wireguard == certificate.wireguard or other.curve == certificate.curve for other in others):
+            raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
 
     def _check_token(self, certificate: NodeCertificate, invite: InviteCertificate) -> None:
         wall = self._wall()
         if wall < invite.serial - MAX_CLOCK_LAG:
             message = "the clock of the node that was asked is behind, so it cannot tell whether this token has expired"
             raise RemoteError("no-authority", message, "ask another member, or set that clock")
-        if invite.deadline < wall or TokenSummary.of(invite) in self._roster.removals.retired:
+        is_garbage_collected = TokenSummary.of(invite) in self._roster.removals.retired
+        if invite.deadline < wall or is_garbage_collected:
             raise RemoteError("token-expired", "this token has expired", _GET_NEW_TOKEN)
         if certificate.grant.expires <= wall:
             raise RemoteError("grant-expired", "the membership that this token grants has ended", _GET_NEW_TOKEN)
@@ -196,14 +196,14 @@ class Admission:
             raise RemoteError("token-used", message, _GET_NEW_TOKEN)
 
     def _count_other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
-        """How many other nodes have used an invitation. Garbage-collected uses survive only as counts (tallies), which
-        may include `node` itself, so they are ignored for a known user."""
+        """Only ephemeral users are garbage-collected. They survive as anonymous counts (tallies), from which `node`
+        cannot be subtracted. So tallies are used only if `node` is new to an ephemeral invitation."""
         invitation = invite.document.hash
         users = self._chain.users(invitation)
-        if node in users or not invite.grant.ephemeral:
-            return len(users - {node})
-        uses = uses_by_invite(self._chain.joined_with(invitation), self._gc.tallies)
-        return uses[invitation[:INVITE_PREFIX_BYTES]]
+        if invite.grant.ephemeral and node not in users:
+            uses = uses_by_invite(self._chain.joined_with(invitation), self._gc.tallies)
+            return uses[invitation[:INVITE_PREFIX_BYTES]]
+        return len(users - {node})
 
     def _check_earlier_membership(self, certificate: NodeCertificate) -> None:
         eviction = max(self._replica.evictions(certificate.key), key=lambda each: each.serial, default=None)

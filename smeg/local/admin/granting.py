@@ -1,7 +1,7 @@
 """Handles `grant` and `revoke`, by which an admin changes the role, the permissions and the tags of a member.
 
-The role and the permissions (`Grant`) are in the member's certificate, so `certificate_renewal.py` offers the member a
-new one. Tags, by which access rules select members, are a mesh-wide setting. A device can have only tags.
+The role and the permissions (`Grant`) are in the member's certificate, so the admin offers the member a new one in an
+annex, a signed document that it gossips. Tags, by which access rules select members, are a mesh-wide setting.
 """
 
 from __future__ import annotations
@@ -27,6 +27,8 @@ from smeg.model.addressing.ipv4 import read, unmapped
 from smeg.model.settings import tags
 from smeg.replacing import replace
 
+_HELP_HINT = "see `smeg-cli grant --help`"
+
 
 class GrantCommands:
     def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
@@ -47,27 +49,29 @@ class GrantCommands:
         before = self._renewer.newest_grant(member)
         after = changed_grant(before, arguments)
         documents, all_tags = _change_tags(context, member, arguments)
+        needs_certificate = after != before
+        changed = needs_certificate or bool(documents)
+        # The offer takes effect by itself, so it comes after everything that may refuse the command.
+        if needs_certificate:
+            full_lifetime_end = max(after.expires, context.wall() + CERTIFICATE_LIFETIME)
+            self._renewer.offer(member, replace(after, expires=min(full_lifetime_end, admin.grant.expires)))
+        if not changed:
+            context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
         response: NodePermissions = {
             "name": member.record.name,
             "node": node_id(member.key),
             **grant_as_json(after),
             "tags": all_tags,
             "device": False,
-            "already": after == before and not documents,
-            "changed": after != before or bool(documents),
+            "already": not changed,
+            "changed": changed,
         }
-        # The offer takes effect by itself, so it comes after everything that may refuse the command.
-        if after != before:
-            # The certificate gets a full lifetime, unless the admin's certificate expires earlier.
-            until = min(max(after.expires, context.wall() + CERTIFICATE_LIFETIME), admin.grant.expires)
-            self._renewer.offer(member, replace(after, expires=until))
-        elif not documents:
-            context.committer.raise_if_write_failed()
-        return Change(documents=documents, response=response, waits_for_annexes=after != before)
+        return Change(documents=documents, response=response, waits_for_annexes=needs_certificate)
 
 
 def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
-    """Sign the change of a member's tags. Returns the documents and the resulting tags."""
+    """Sign the change of a member's tags. Returns the documents and the resulting tags. Unchanged tags are signed only
+    to resolve a conflict in which one admin's grant was `overruled` by another's concurrent revocation."""
     before = tags.merged_tags(member, context.directory.facts.settings.merged_states)
     requested = tags.parse_tags(arguments.get("tags", ()))
     after = tags.apply_change(before.tags, requested, arguments.get("revoke") is True)
@@ -79,28 +83,31 @@ def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) 
 
 
 def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
-    """Add the requested `prefixes` and `exit` permission, or remove them with `revoke`. Also set the `role`, if one is
-    given. Raises `LocalError`."""
-    hint = "see `smeg-cli grant --help`"
+    """Add or revoke the requested `prefixes` and `exit` permission, and set the `role`. Raises `LocalError`."""
     try:
         requested = [read(prefix) for prefix in arguments.get("prefixes", ())]
     except ValueError as error:
-        raise LocalError("bad-argument", str(error), hint) from error
-    role = Role(arguments.get("role") or before.role)
-    requests_exit = arguments.get("exit") is True
-    if arguments.get("revoke") is True:
-        # Prefixes within a revoked one are revoked, too.
-        remaining = tuple(prefix for prefix in before.prefixes if not any(map(prefix.subnet_of, requested)))
-        partial = next((prefix for prefix in requested if any(map(prefix.subnet_of, remaining))), None)
-        if partial is not None:
-            message = f"{unmapped(partial)} is only a part of a prefix that the node may advertise"
-            raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
-        return replace(before, prefixes=remaining, exit=before.exit and not requests_exit, role=role)
-    added = [prefix for prefix in requested if not any(map(prefix.subnet_of, before.prefixes))]
-    prefixes = tuple(dict.fromkeys((*before.prefixes, *added)))
+        raise LocalError("bad-argument", str(error), _HELP_HINT) from error
+    change = _revoke if arguments.get("revoke") is True else _add
+    grant = replace(before, role=Role(arguments.get("role") or before.role))
+    return change(grant, requested, exit_node=arguments.get("exit") is True)
+
+
+def _add(grant: Grant, requested: list[IPv6Network], exit_node: bool) -> Grant:
+    added = [new for new in requested if not any(new.subnet_of(held) for held in grant.prefixes)]
+    prefixes = tuple(dict.fromkeys((*grant.prefixes, *added)))
     if len(prefixes) > MAX_PREFIXES:
-        raise LocalError("bad-argument", f"a node may advertise at most {MAX_PREFIXES} prefixes", hint)
-    return replace(before, prefixes=prefixes, exit=before.exit or requests_exit, role=role)
+        raise LocalError("bad-argument", f"a node may advertise at most {MAX_PREFIXES} prefixes", _HELP_HINT)
+    return replace(grant, prefixes=prefixes, exit=grant.exit or exit_node)
+
+
+def _revoke(grant: Grant, requested: list[IPv6Network], exit_node: bool) -> Grant:
+    remaining = tuple(held for held in grant.prefixes if not any(held.subnet_of(revoked) for revoked in requested))
+    for revoked in requested:
+        if any(revoked.subnet_of(held) for held in remaining):
+            message = f"{unmapped(revoked)} is only a part of a prefix that the node may advertise"
+            raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
+    return replace(grant, prefixes=remaining, exit=grant.exit and not exit_node)
 
 
 def grant_as_json(grant: Grant) -> MemberPermissions:

@@ -1,11 +1,12 @@
 """Creates, lists and cancels a mesh's invitation tokens, and closes those that have expired.
 
-A token holds a secret key and an *invitation*, the certificate for that key. Every node knows the invitations that were
-used, and an admin also those that it has issued. No node stores the secret key.
+A token holds a secret key, which no node stores, and an *invitation*: the certificate for that key, whose `serial` is
+its creation time. Every node knows the invitations that were used, and an admin also those that it has issued.
 
 An admin *closes* a cancelled or expired token by signing the list of the nodes that have joined with it. So nobody
-can join with it later, even if the admitting peer backdates its countersignature. `retiring_tokens.py` *retires*
-(garbage-collects) that list when the token's last user is gone.
+can join with it later, even if the admitting peer backdates its countersignature. When the last user is gone, a signed
+cutoff time *retires* (garbage-collects) the token; `exempt_new_token` lists a new token as an exception to that cutoff.
+Ephemeral members that are offline are *hidden* from lists.
 """
 
 from __future__ import annotations
@@ -14,18 +15,8 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 
 from smeg import messages as m
-from smeg.commands.invitations import (
-    CANCEL_TOKEN,
-    INVITE,
-    LIST_TOKENS,
-    CancelledToken,
-    CancelTokenRequest,
-    InviteRequest,
-    NewToken,
-    TokenRow,
-    Tokens,
-    TokenState,
-)
+from smeg.commands import invitations as commands
+from smeg.commands.invitations import CancelledToken, NewToken, TokenRow, Tokens, TokenState
 from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
@@ -54,8 +45,8 @@ STARTUP_GRACE = 600.0
 """Seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
 
 
-@handles(INVITE)
-def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
+@handles(commands.INVITE)
+def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[NewToken]:
     own = Contact(x25519_public(context.keys.curve), context.publisher.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.live_contacts(MAX_CONTACTS - 1)))
     _admin_certificate, raw_invitation = documents
@@ -70,46 +61,47 @@ def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
     return Change(documents=documents, response=response)
 
 
-@handles(LIST_TOKENS)
+@handles(commands.LIST_TOKENS)
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
-    """List all known tokens, the oldest first."""
+    return Change(response={"tokens": _token_rows(context, _invites(context.directory))})
+
+
+def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
+    selected = {key: each for key, each in _invites(context.directory).items() if key in invites}
+    return [row for row in _token_rows(context, selected) if row["state"] == "valid"]
+
+
+def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]) -> list[TokenRow]:
     directory = context.directory
-    users, uses, invites = _current_users(directory), directory.uses(), _invites(directory)
-    cancelled = _cancelled(directory)
+    users, uses, cancelled = _current_users(directory), directory.uses(), _cancelled(directory)
     rows: list[TokenRow] = []
     for key, invitation in invites.items():
-        used = uses[key]
-        if key in cancelled or not _is_by_current_admin(directory, invitation):
-            state: TokenState = "cancelled"
-        elif used >= invitation.uses:
-            state = "used up"
-        else:
-            state = "expired" if invitation.deadline < context.wall() else "valid"
         rows.append(
             {
                 "id": _token_id(key),
-                "state": state,
+                "state": "cancelled" if key in cancelled else _token_state(context, invitation, uses[key]),
                 "made": invitation.serial,
                 "expires": invitation.deadline,
                 "uses": invitation.uses,
-                "used": used,
+                "used": uses[key],
                 "used_by": sorted(each.record.name for each in users.get(key, ()) if not directory.is_hidden(each.key)),
                 "ephemeral": invitation.grant.ephemeral,
                 **grant_as_json(invitation.grant),
             }
         )
-    return Change(response={"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))})
+    return sorted(rows, key=lambda row: (row["made"], row["id"]))
 
 
-def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
-    ids = {_token_id(key) for key in invites if key is not None}
-    listed = list_tokens(context, {"mesh": context.mesh}).response
-    assert listed is not None
-    return [row for row in listed["tokens"] if row["id"] in ids and row["state"] == "valid"]
+def _token_state(context: MeshContext, invitation: InviteCertificate, used: int) -> TokenState:
+    if not _is_by_current_admin(context.directory, invitation):
+        return "cancelled"
+    if used >= invitation.uses:
+        return "used up"
+    return "expired" if invitation.deadline < context.wall() else "valid"
 
 
-@handles(CANCEL_TOKEN)
-def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[CancelledToken]:
+@handles(commands.CANCEL_TOKEN)
+def cancel_token(context: MeshContext, arguments: commands.CancelTokenRequest) -> Change[CancelledToken]:
     directory = context.directory
     key = _find_invitation(directory, arguments["token"])
     users = _current_users(directory).get(key, [])
@@ -162,28 +154,33 @@ class TokenExpiry(Behaviour):
             and TokenSummary.of(invitation) not in retired
         }
         expired = [key for key, close_at in close_times.items() if close_at <= now]
-        if expired:
-            self._close(expired, invites)
+        if expired:  # A used-up token needs no closing, because members reject any further user.
+            use_counts = _use_counts(directory)
+            self._close([key for key in expired if use_counts.get(key, 0) < invites[key].uses])
         return min((close_at for close_at in close_times.values() if close_at > now), default=None)
 
-    def _close(self, expired: list[bytes], invites: Mapping[bytes, InviteCertificate]) -> None:
-        context, directory = self._context, self._context.directory
-        users = directory.users_by_invite()
-        # Garbage-collected users no longer count towards an overuse, but their token is retired soon.
-        uses = directory.uses() if directory.with_hidden.all_support_retiring else {}
-        for key in expired:
-            used_by = users.get(key, set())
-            staying = used_by if len(used_by) <= MAX_LIST_ENTRIES else _users_to_keep(directory, key)
-            # Members exclude any further user of a used-up token anyway. One with too many users to list only expires.
-            is_used_up = uses.get(key, len(used_by)) >= invites[key].uses
-            if not is_used_up and len(staying) <= MAX_LIST_ENTRIES:
-                context.committer.commit(Change(documents=_sign_closing(context, key, staying)))
+    def _close(self, keys: list[bytes]) -> None:
+        """Close these invitations, except those with more current members than a list can hold."""
+        users = self._context.directory.users_by_invite()
+        for key in keys:
+            staying = users.get(key, set())
+            if len(staying) > MAX_LIST_ENTRIES:
+                staying = _users_to_keep(self._context.directory, key)
+            if len(staying) <= MAX_LIST_ENTRIES:
+                self._context.committer.commit(Change(documents=_sign_closing(self._context, key, staying)))
 
     def _close_at(self, invitation: InviteCertificate, now: float) -> float:
         """When to close an invitation, by the monotonic clock."""
         close_at = now + (invitation.deadline + EXPIRY_GRACE - self._context.wall())
         is_from_earlier_start = self._started_unix is not None and invitation.serial < self._started_unix
         return max(close_at, self._grace_ends_at) if is_from_earlier_start else close_at
+
+
+def _use_counts(directory: MemberDirectory) -> dict[bytes, int]:
+    """Members do not count garbage-collected users. So these count here only if the token will be retired soon."""
+    if directory.with_hidden.all_support_retiring:
+        return directory.uses()
+    return {key: len(users) for key, users in directory.users_by_invite().items()}
 
 
 def _users_to_keep(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
@@ -229,9 +226,8 @@ def _cancelled(directory: MemberDirectory) -> set[bytes]:
 
 def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertificate) -> bool:
     issuer = directory.issuers.get(invitation.issuer)
-    if not isinstance(issuer, AdminCertificate):
-        return False
-    return issuer.key == issuer.root or any(admin.key == issuer.key for admin in directory.admins)
+    admin_keys = [admin.key for admin in directory.admins]
+    return isinstance(issuer, AdminCertificate) and issuer.key in (issuer.root, *admin_keys)
 
 
 def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:

@@ -69,18 +69,17 @@ class MemberConfirmer(Behaviour):
         members = [quarantined[node] for node in sorted(quarantined)]
         names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:5])
         more = f" and {len(members) - 5} more" if len(members) > 5 else ""
-        message = (
-            f"a token of {self._directory.mesh_name} was used too often, so these members are quarantined: "
-            f"{names}{more}"
-        )
-        return [TOKEN_USES_EXCEEDED.problem(message, mesh=self._directory.mesh_name, node=node_id(members[0].key)[:12])]
+        mesh = self._directory.mesh_name
+        message = f"a token of {mesh} was used too often, so these members are quarantined: {names}{more}"
+        return [TOKEN_USES_EXCEEDED.problem(message, mesh=mesh, node=node_id(members[0].key)[:12])]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:
         parts: defaultdict[int, set[NodeKey]] = defaultdict(set)
         for node in nodes:
             parts[confirmation_part(node)].add(node)
         for part, nodes_of_part in sorted(parts.items()):
-            self._context.committer.commit(Change(documents=self._sign_list(part, nodes_of_part)))
+            if documents := self._sign_list(part, nodes_of_part):
+                self._context.committer.commit(Change(documents=documents))
 
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
         """Sign a new version of one shard (`part`) of the confirmed nodes. Empty if the shard has all `nodes`."""

@@ -1,8 +1,8 @@
 """Handles the commands by which an admin signs the mesh's access rules (ACL), which are a mesh-wide setting.
 
 Rules can be applied *on trial* (commit-confirmed): unless an admin confirms them in time, every member rolls back to
-the previous rules, and `setting_copies.py` re-signs those. Every node also publishes in an annex which version it
-enforces.
+the previous rules, and `setting_copies.py` re-signs those under a higher version number (`sign_copy`). Every node also
+gossips which version it enforces in an annex, a signed document beside its node record.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.replacing import replace
 from smeg.rules.entities import known_entities
 from smeg.rules.parser import read
-from smeg.rules.signed_rules import NO_RULES, CheckedRules, SignedRules, check_proposal, pack, rules_of
+from smeg.rules.signed_rules import NO_RULES, SignedRules, check_proposal, pack, rules_of
 from smeg.rules.version_check import HINT, check_base, later_version
 
 MAX_ERRORS_SHOWN = 10
@@ -34,7 +34,6 @@ MAX_ERRORS_SHOWN = 10
 
 class MeshRules(Behaviour):
     def __init__(self, context: MeshContext) -> None:
-        self._mesh = context.mesh
         self._directory = context.directory
         self._authority = context.authority
         self._signer = context.setting_signer
@@ -47,74 +46,77 @@ class MeshRules(Behaviour):
 
     @method_handles(RULES_CONFIRM)
     def confirm(self, arguments: InMesh) -> Change[AppliedRules]:
-        state = self._merged_state()
+        state = self._directory.setting(SETTING)
         trial = self._require_trial(state)
         return self._sign(state, replace(rules_of(trial.setting), until=0), confirms=trial.change)
 
     @method_handles(RULES_UNDO)
     def undo(self, arguments: InMesh) -> Change[AppliedRules]:
-        state = self._merged_state()
+        state = self._directory.setting(SETTING)
         self._require_trial(state)
         signed = self._signer.sign_copy(state.without_trials())
         return Change(documents=signed.documents, response=_response(signed.number))
 
     @method_handles(RULES_REMOVE)
     def remove(self, arguments: InMesh) -> Change[AppliedRules]:
-        state = self._merged_state()
+        state = self._directory.setting(SETTING)
         self._check_no_trial(state)
         return self._sign(state, NO_RULES)
 
     @method_handles(RULES_APPLY)
     def apply(self, arguments: ApplyRulesRequest) -> Change[AppliedRules]:
-        state = self._merged_state()
+        state = self._directory.setting(SETTING)
         self._check_no_trial(state)
-        text = arguments["text"]
-        names = self._check(text, arguments.get("meshes", {})).signed.names
-        based_on = arguments.get("version", read(text).rules.version)
-        rules, trial_begins, overwritten = SignedRules(text, names), None, None
-        if trial := arguments.get("trial"):
-            if self._directory.facts.settings.are_rules_lost:
+        rules = self._checked_rules(state, arguments["text"], arguments.get("meshes", {}))
+        trial_begins = None
+        if trial_seconds := arguments.get("trial"):
+            if self._are_rules_missing():
                 message = "this node has lost the rules, so there are none to restore after a trial"
                 raise LocalError("bad-argument", message, "apply the rules without --confirm")
             trial_begins = self._signer.time()
-            rules = replace(rules, until=trial_begins + trial)
-        if arguments.get("replace") is not True:
-            check_base(state, based_on, self._directory.certificates_of(self._authority.admin()[0]))
-            if not rules.equals_but_for_version(rules_of(state.setting)):
-                overwritten = later_version(state, based_on)
-        # By default an old base version is accepted, because users edit one file and apply it again and again.
-        if overwritten is not None and arguments.get("strict"):
-            raise LocalError("rules-changed", f"the rules have changed since: the mesh has version {overwritten}", HINT)
+            rules = replace(rules, until=trial_begins + trial_seconds)
+        overwritten = self._overwritten_version(state, rules, arguments)
         change = self._sign(state, rules, trial_begins=trial_begins)
         if overwritten is not None and change.response is not None:
             change.response["overwritten"] = overwritten
         return change
 
-    def _check(self, text: str, meshes: Mapping[str, str]) -> CheckedRules:
+    def _overwritten_version(self, state: MergedState, rules: SignedRules, arguments: ApplyRulesRequest) -> int | None:
+        """The version that `rules` would overwrite although they are based on an older one. Raises `LocalError`."""
+        if arguments.get("replace") is True:
+            return None
+        based_on = arguments.get("version", read(arguments["text"]).rules.version)
+        check_base(state, based_on, self._directory.certificates_of(self._authority.admin()[0]))
+        overwritten = None if rules.equals_but_for_version(rules_of(state.setting)) else later_version(state, based_on)
+        # By default an old base version is accepted, because users edit one file and apply it again and again.
+        if overwritten is not None and arguments.get("strict"):
+            raise LocalError("rules-changed", f"the rules have changed since: the mesh has version {overwritten}", HINT)
+        return overwritten
+
+    def _are_rules_missing(self) -> bool:
+        return self._directory.facts.settings.are_rules_lost
+
+    def _checked_rules(self, state: MergedState, text: str, meshes: Mapping[str, str]) -> SignedRules:
         """Raises `LocalError` if the rules have errors. `meshes` has the names of this node's meshes by id."""
-        directory = self._directory
-        entities = known_entities(directory.facts.at(self._wall()))
-        former = map(node_id, directory.all_known_nodes())
-        checked = check_proposal(text, entities, meshes, rules_of(self._merged_state().setting), former)
+        entities = known_entities(self._directory.facts.at(self._wall()))
+        former = map(node_id, self._directory.all_known_nodes())
+        checked = check_proposal(text, entities, meshes, rules_of(state.setting), former)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")
-        return checked
-
-    def _merged_state(self) -> MergedState:
-        return self._directory.setting(SETTING)
+        return SignedRules(text, checked.signed.names)
 
     def _require_trial(self, state: MergedState) -> ChangeVersion:
         """The rules that are on trial. Raises `LocalError` if there are none, or if this node is no admin."""
         self._authority.require_admin()
         self._directory.facts.settings.check_rules_known(self._directory.mesh_name)
-        if state.winner is None or not rules_of(state.setting).until:
+        if state.winner is None or not _is_on_trial(state):
             raise LocalError("no-trial", "the rules are not on trial", "see `smeg-cli rules status`")
         return state.winner
 
     def _check_no_trial(self, state: MergedState) -> None:
         self._authority.require_admin()
-        if rules_of(state.setting).until and not self._directory.facts.settings.are_rules_lost:
+        if _is_on_trial(state) and not self._are_rules_missing():
             hint = "run `smeg-cli rules undo` to roll back now, or `smeg-cli rules confirm`"
             raise LocalError("rules-on-trial", "the current rules are still on trial", hint)
 
@@ -125,17 +127,20 @@ class MeshRules(Behaviour):
         confirms: SettingChange | None = None,
         trial_begins: int | None = None,
     ) -> Change[AppliedRules]:
-        """Sign the rules. Unchanged ones are signed only to resolve a conflict, or if this node has lost them."""
-        current = state.setting
-        is_undisputed = not state.lost and not self._directory.facts.settings.are_rules_lost
-        if rules.equals_but_for_version(rules_of(current)) and is_undisputed:
+        """Sign the rules. Unchanged ones are signed only to resolve a conflict, or if they are missing here."""
+        current, overridden_changes = state.setting, state.lost
+        if rules.equals_but_for_version(rules_of(current)) and not (overridden_changes or self._are_rules_missing()):
             unchanged = _response(current.version if current is not None else 0)
             return Change(response={**unchanged, "already": True, "changed": False})
         signed = self._signer.sign_change(state, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
         response = _response(signed.number, rules.until)
-        if state.lost and confirms is None:
-            response["lost_by"] = signers(self._directory, state.lost)
+        if overridden_changes and confirms is None:
+            response["lost_by"] = signers(self._directory, overridden_changes)
         return Change(documents=signed.documents, response=response)
+
+
+def _is_on_trial(state: MergedState) -> bool:
+    return rules_of(state.setting).until != 0
 
 
 def _response(version: int, trial_until: int = 0) -> AppliedRules:

@@ -37,20 +37,23 @@ class TargetFinder:
         self._site = label_or_text(site or "")
 
     def name(self, key: str, text: str) -> DnsRecord:
+        """The record that gives the name `key` to the target in `text`."""
         target = self._find(text)
         if self._site and not isinstance(target, SubnetHost):
             raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")
         return DnsRecord(key, target)
 
     def split_dns_record(self, key: str, first_text: str, second_text: str | None) -> DnsRecord:
-        first, second = self._server(first_text), self._server(second_text) if second_text else None
+        first = self._server(first_text)
+        second = self._server(second_text) if second_text else None
         if first == second:
             raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
         if self._site and self._site not in self._context.facts.sites.names:
             raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
         # A `SubnetHost` carries its own site.
         has_member = any(each is not None and not isinstance(each.host, SubnetHost) for each in (first, second))
-        return DnsRecord(key, first.host, True, SplitDnsOptions(first.port, second, self._site if has_member else ""))
+        options = SplitDnsOptions(first.port, second, site=self._site if has_member else "")
+        return DnsRecord(key, first.host, is_forwarded=True, forwarding=options)
 
     def _server(self, text: str) -> DnsServer:
         parts = _HOST_AND_PORT.fullmatch(text.strip())
@@ -66,14 +69,14 @@ class TargetFinder:
         if (member := member_at(self._context, text)) is not None:
             return member.key
         with suppress(ValueError):
-            return self._machine(ip_address(text), self._site)
-        label, _, site = text.partition(".")
+            return self._subnet_host(ip_address(text), self._site)
+        label, _, site = text.partition(".")  # A host at a site has a name such as 192-168-1-20.SITE.
         if site and self._site in ("", site):
             with suppress(ValueError):
-                return self._machine(IPv4Address(label.replace("-", ".")), site)
+                return self._subnet_host(IPv4Address(label.replace("-", ".")), site)
         return find_member(self._context.directory, text).key
 
-    def _machine(self, address: IPv4Address | IPv6Address, site: str) -> SubnetHost:
+    def _subnet_host(self, address: IPv4Address | IPv6Address, site: str) -> SubnetHost:
         if isinstance(address, IPv6Address):
             hint = "give a member, or the IPv4 address of a machine in a shared subnet"
             raise LocalError("bad-argument", f"no member has the address {address}", hint)
@@ -96,11 +99,10 @@ def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
     if rules.text is None or address is None:
         return []
     access = rules.access(known_entities(facts))
-    evaluator, ports = Evaluator(access, ()), (read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp"))
-    return [
-        entity.name
-        for side in evaluator.at(ip_network(address), is_source=False)[:1]
-        for index, entity in enumerate(access.entities)
-        if entity.kind is Kind.MEMBER
-        and not all(evaluator.verdict(evaluator.side(index), side, each).allowed for each in ports)
-    ]
+    evaluator = Evaluator(access, ())
+    target = next(iter(evaluator.at(ip_network(address), is_source=False)), None)
+    if target is None:
+        return []
+    ports = read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp")
+    members = ((each.name, evaluator.side(i)) for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER)
+    return [name for name, side in members if not all(evaluator.verdict(side, target, port).allowed for port in ports)]

@@ -1,13 +1,11 @@
 """Garbage-collects ("retires") an admin's expired invitation tokens once their last user is gone.
 
-For each period the admin signs a cutoff time, `ExpiredTokens`: tokens that expired before it are invalid, except those
-listed as `in_use` (`smeg/membership/retired_tokens.py`). That would lock out any user that the admin does not know, so
-the daemon first has to be well connected to the mesh for a while. *Hidden* members are offline ephemeral ones.
+Tokens are grouped by expiry into periods of 90 days. For each period the admin signs a cutoff time, `ExpiredTokens`:
+tokens that expired before it are invalid, except those listed as `in_use`. That would lock out any user that the admin
+does not know, so the daemon first has to be well connected for a while. *Hidden* members are offline ephemeral ones.
 """
 
 from __future__ import annotations
-
-from collections import defaultdict
 
 from smeg import messages as m
 from smeg.core import Message
@@ -49,7 +47,7 @@ class TokenRetirement(Behaviour):
         self._connected_checks = self._connected_checks + 1 if lists and self._is_well_connected() else 0
         if self._connected_checks >= CONNECTED_CHECKS:
             self._connected_checks = 0
-            for latest, in_use in lists:
+            for latest, in_use in lists.items():
                 self._context.committer.commit(Change(documents=_sign_cutoff(self._context, latest, in_use)))
         return []
 
@@ -61,32 +59,33 @@ class TokenRetirement(Behaviour):
         if lacks_documents or self._context.committer.has_unpublished_documents:
             return False
         peers = [key for key in directory.members.rings.peers if not directory.members[key].is_ephemeral]
-        return directory.is_any_other_up() and 2 * sum(map(directory.is_up, peers)) >= len(peers)
+        reaches_half_of_peers = 2 * sum(map(directory.is_up, peers)) >= len(peers)
+        return directory.is_any_other_up() and reaches_half_of_peers
 
-    def _poll_due_lists(self) -> list[tuple[TokenSummary, set[bytes]]]:
-        """Refresh the tokens. For each period with tokens to retire, return the last to expire and the exceptions."""
+    def _poll_due_lists(self) -> dict[TokenSummary, set[bytes]]:
+        """Refresh the tokens. Returns the `in_use` list for each period that is due, by its last token to retire."""
         directory = self._directory
         if not directory.with_hidden.all_support_retiring or not self._context.authority.is_admin():
-            return []
+            return {}
         retired = directory.retired_tokens()
         self._tokens = {token for token in self._tokens | self._known_tokens() if token not in retired}
         used = {invite[:PREFIX_BYTES] for invite in directory.users_by_invite()}
         # Wait a whole day for late users to become known. `DateChanged` triggers the next check.
         yesterday = (self._context.wall() // DAY - 1) * DAY
-        expired: defaultdict[int, set[TokenSummary]] = defaultdict(set)
-        for token in self._tokens:
-            if token.deadline < yesterday and token.invite not in used:
-                expired[token.period].add(token)
-        lists = []
-        for period, tokens in sorted(expired.items()):
-            latest = max(tokens, key=lambda token: token.deadline)
-            previous = retired.list_for(latest)
-            cutoff = _cutoff(latest, previous)
-            in_use = {each.invite for each in self._tokens - tokens if each.period == period and each.deadline < cutoff}
-            in_use |= previous.in_use & used if previous is not None else set()
-            if len(in_use) <= MAX_LIST_ENTRIES:
-                lists.append((latest, in_use))
-        return lists
+        retiring = {token for token in self._tokens if token.deadline < yesterday and token.invite not in used}
+        last_by_period = {token.period: token for token in sorted(retiring, key=lambda token: token.deadline)}
+        lists = {latest: self._exceptions(latest, retiring, used) for latest in last_by_period.values()}
+        return {latest: in_use for latest, in_use in lists.items() if len(in_use) <= MAX_LIST_ENTRIES}
+
+    def _exceptions(self, latest: TokenSummary, retiring: set[TokenSummary], used: set[bytes]) -> set[bytes]:
+        """The invitations that stay valid although they expired before the cutoff that retires `latest`."""
+        previous = self._directory.retired_tokens().list_for(latest)
+        cutoff = _cutoff(latest, previous)
+        staying = (each for each in self._tokens - retiring if each.period == latest.period)
+        in_use = {each.invite for each in staying if each.deadline < cutoff}
+        if previous is not None:
+            in_use |= previous.in_use & used
+        return in_use
 
     def _known_tokens(self) -> set[TokenSummary]:
         directory = self._directory

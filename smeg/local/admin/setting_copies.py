@@ -4,6 +4,7 @@ Current releases merge concurrent versions by version vectors, but release 1.2 t
 signs a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after
 concurrent changes, and after a rollback. The copy also records which concurrent changes were dated in the future, so
 that members with different clocks pick the same winner. A change that has lost is reported in `status`.
+For settings whose concurrent versions are combined, the admin signs the combined value (a *merge*) for release 1.2.
 """
 
 from __future__ import annotations
@@ -37,16 +38,18 @@ class SettingCopies(Behaviour):
         self._directory = context.directory
         self._signer = context.setting_signer
         self._inputs: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
-        """The inputs from which `_due_signatures` was computed."""
         self._due_signatures: list[Callable[[], SignedVersion]] = []
         self._due_at: float | None = None
         self._paused_until = 0.0
         self._conflicts: list[Problem] = []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        self._recompute(schedule.now)
+        inputs = self._directory.facts.settings, self._directory.admins, len(self._directory.members)
+        if inputs != self._inputs:
+            self._inputs = inputs
+            self._plan_signatures(schedule.now)
         committer = self._context.committer
-        # A copy of an outdated version would replace the one that is missing.
+        # A copy of an outdated version would replace a newer one that this node still awaits, or has lost from disk.
         lacks_documents = self._directory.is_catching_up or self._directory.facts.settings.loss is not None
         is_ready = self._due_at is not None and not (committer.has_unpublished_documents or lacks_documents)
         if is_ready and schedule.is_due(self._due_at):
@@ -59,31 +62,29 @@ class SettingCopies(Behaviour):
     def problems(self) -> Iterable[Problem]:
         return self._conflicts
 
-    def _recompute(self, now: float) -> None:
-        directory = self._directory
-        inputs = directory.facts.settings, directory.admins, len(directory.members)
-        if inputs == self._inputs:
-            return
-        self._inputs = inputs
-        all_states = directory.facts.settings.merged_states
-        self._signer.forget_replicated(all_states)
-        # A setting with one change and nothing else needs no attention. Most are like that.
-        states = {name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)}
-        if states and not self._context.authority.is_admin():
-            states = {}
+    def _plan_signatures(self, now: float) -> None:
+        self._signer.forget_replicated(self._directory.facts.settings.merged_states)
+        states = self._states_to_check()
         self._due_signatures = [*self._due_copies(states), *self._due_merges(states)]
         if not self._due_signatures:
             self._due_at = None
         elif self._due_at is None:
             self._due_at = max(self._paused_until, now + self._delay(states))
-        self._conflicts = conflicts(directory, states)
+        self._conflicts = conflicts(self._directory, states)
+
+    def _states_to_check(self) -> dict[str, MergedState]:
+        """Empty if this node is no admin. Most settings have a single change, and need no attention."""
+        all_states = self._directory.facts.settings.merged_states
+        states = {name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)}
+        return states if states and self._context.authority.is_admin() else {}
 
     def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for state in (states[name] for name in LAST_WRITER_WINS if name in states):
             checked = self._checked_times(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
             decided = state.with_checked_times(checked)
-            if not decided.is_legacy_compatible or checked != state.in_future:
+            winner_has_highest_number, has_new_checks = decided.is_legacy_compatible, checked != state.in_future
+            if has_new_checks or not winner_has_highest_number:
                 yield partial(self._signer.sign_copy, decided)
 
     def _checked_times(self, state: MergedState) -> dict[ChangeId, bool]:
@@ -95,14 +96,16 @@ class SettingCopies(Behaviour):
         return checked
 
     def _due_merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for merge in filter(None, (kind.legacy_values for kind in KINDS)):
-            for state, value in merge(states, mesh_and_signers(self._directory)):
+        for values_for_old_release in filter(None, (kind.legacy_values for kind in KINDS)):
+            for state, value in values_for_old_release(states, mesh_and_signers(self._directory)):
                 yield partial(self._signer.sign_merge, state, value)
 
     def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
-        own = self._context.authority.admin()[0].document.hash
-        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in states.values()):
+        admin, _ = self._context.authority.admin()
+        own_versions = (each.settings[0] for each in states.values() if each.settings[0].by == admin.document.hash)
+        has_own_trial = any(summary(version).until for version in own_versions)
+        if has_own_trial:
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
         return SETTLE_SECONDS + STAGGER * (up.index(self._directory.own) if self._directory.own in up else len(up))

@@ -111,6 +111,7 @@ class Round:
         self.inconclusive: dict[NodeKey, bool] = {}
         """The testers with an inconclusive result, and whether each is on another network."""
         self.decides_role = True
+        """False if `reachability.py` must ignore the results: the testers are clients, or the endpoints are old."""
         self.request_ids: list[int] = []
         """The `test-ports` commands that wait for the end of this round."""
 
@@ -138,14 +139,12 @@ class Round:
             self._pings[tester] = ping[0] != b"\0"
         if len(result) == INCONCLUSIVE_BYTES:
             self.inconclusive[tester] = result != b"\0"
-        if len(result) < RESULT_BYTES:
-            return
-        tcp, udp, outside = map(bool, result[:RESULT_BYTES])
-        # Release 1.1 gives up after 2 s. On a slow link, no handshake can be complete by then.
-        gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.rtt.smoothed
-        if not gave_up_early:
-            address = parse_reported_address(result[RESULT_BYTES:])
-            self.results[tester] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
+        elif len(result) >= RESULT_BYTES:
+            decoded = _decode_result(result)
+            # Release 1.1 gives up after 2 s. On a slow link, no handshake can be complete by then.
+            gave_up_early = not decoded.tcp and now - self._began_at < ROUND_TRIPS * message.rtt.smoothed
+            if not gave_up_early:
+                self.results[tester] = decoded
 
     def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:
         """Remove the temporary keys from the interface, and reply to the waiting `test-ports` commands."""
@@ -185,12 +184,13 @@ class DialBackResponder:
         member = members.get(message.sender) if message.sender is not None else None
         if member is None:
             return []
-        ping_to = str(member.address) if member.record.protocol >= Since.PINGS else ""
+        can_be_pinged = member.record.protocol >= Since.PINGS
         can_be_dialled = member.may_be_peer and member.record.wireguard
-        if not (can_be_dialled or ping_to) or not self._rate_limits.take(member.key, now):
+        if not (can_be_dialled or can_be_pinged) or not self._rate_limits.take(member.key, now):
             return []
-        round_number = int.from_bytes(number, "big")
-        return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.rtt, ping_to)]
+        round_number, key = int.from_bytes(number, "big"), Secret(secret)
+        ping = str(member.address) if can_be_pinged else ""
+        return [m.DialBack(self._mesh, member, round_number, message.address, key, rtt=message.rtt, ping_address=ping)]
 
     def report_result(
         self, message: m.DialledBack, members: Members, reach: m.UdpReach = m.UdpReach.INTERNET
@@ -213,3 +213,9 @@ def _encode_result(test: m.DialledBack, reach: m.UdpReach) -> bytes:
         return bytes((result.outside,))
     address = ip_address(result.unpublished).packed if result.unpublished else b""
     return bytes((result.tcp, result.udp, result.outside)) + address
+
+
+def _decode_result(raw: bytes) -> m.DialBackResult:
+    tcp, udp, outside = map(bool, raw[:RESULT_BYTES])
+    address = parse_reported_address(raw[RESULT_BYTES:])
+    return m.DialBackResult(tcp, udp, outside, unpublished=str(address) if address else "")

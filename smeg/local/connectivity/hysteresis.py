@@ -36,13 +36,14 @@ HOLD_RESET_AFTER = 4 * MAX_HOLD_DOWN
 class Hysteresis:
     def __init__(self) -> None:
         self.accepted = Outcome.DIALLABLE
+        """Changes only between success and failure, not from one kind of failure to another."""
         self.is_proven = False
         """Whether the accepted outcome is `DIALLABLE`, confirmed from outside this network at the current endpoints."""
         self._contradictions = 0
         """Consecutive rounds that would change the role."""
         self._retries_left = 0
         self._held_until = -inf
-        self._hold_backoff = Backoff(None, FIRST_HOLD_DOWN, MAX_HOLD_DOWN, HOLD_RESET_AFTER)
+        self._hold_backoff = Backoff(first=FIRST_HOLD_DOWN, longest=MAX_HOLD_DOWN, reset_after=HOLD_RESET_AFTER)
         self._interval = FIRST_INTERVAL
 
     def endpoints_changed(self) -> None:
@@ -64,11 +65,15 @@ class Hysteresis:
         if outcome is None and self._retries_left:
             self._retries_left -= 1
             return RETRY_AFTER
-        if outcome is None or (outcome is Outcome.DIALLABLE) == (self.accepted is Outcome.DIALLABLE):
-            self._contradictions = self._retries_left = 0
-            interval = self._interval
-            self._interval = min(INTERVAL_GROWTH * interval, LONGEST_INTERVAL)
-            return interval
+        succeeded, was_diallable = outcome is Outcome.DIALLABLE, self.accepted is Outcome.DIALLABLE
+        if outcome is not None and succeeded != was_diallable:
+            return self._count_contradiction(outcome, now)
+        self._contradictions = self._retries_left = 0
+        interval = self._interval
+        self._interval = min(INTERVAL_GROWTH * interval, LONGEST_INTERVAL)
+        return interval
+
+    def _count_contradiction(self, outcome: Outcome, now: float) -> float:
         self._contradictions += 1
         self._retries_left = RETRIES
         pauses = CAUTIOUS_PAUSES if self.is_proven or outcome is Outcome.NO_TCP else QUICK_PAUSES
@@ -76,10 +81,7 @@ class Hysteresis:
             return max(pauses[self._contradictions - 1], self._held_until - now)
         if now < self._held_until:
             return self._held_until - now
-        return self._accept(outcome, now)
-
-    def _accept(self, outcome: Outcome, now: float) -> float:
-        """Change the accepted outcome, and start the next hold-down. Returns its length in seconds."""
+        # Accept the change, and test again when the next hold-down ends.
         self.accepted = outcome
         self._contradictions = self._retries_left = 0
         self._interval = self._hold_backoff.failed(now)

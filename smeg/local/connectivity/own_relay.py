@@ -29,7 +29,9 @@ class OwnRelay:
         self._unresponsive: frozenset[NodeKey] = frozenset()
         """Members whose direct tunnel does not respond."""
         self._unfit_relays: frozenset[NodeKey] = frozenset()
+        """Peers that do not work as a relay between this node and some member."""
         self._peer_lag = 0.0
+        """The seconds by which overloaded peers are behind with their work."""
         self._next_hops: frozenset[NodeKey] | None = None
         """The next hops of this node's routes. None until the routes are known."""
         self._direct_peers: frozenset[NodeKey] | None = None
@@ -60,13 +62,17 @@ class OwnRelay:
         published = writer.wanted.via
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(published), None))
-        down, lag = self._down_or_timed_out, self._peer_lag
-        self._choice.update(self._members, self._pruned, schedule, down, self._unresponsive, self._unfit_relays, lag)
+        down, silent, unfit = self._down_or_timed_out, self._unresponsive, self._unfit_relays
+        self._choice.update(self._members, self._pruned, schedule, down, silent=silent, unfit=unfit, lag=self._peer_lag)
+        writer.set_via(self._choice.via(self._wanted_direct_peers(published)))
+
+    def _wanted_direct_peers(self, published: tuple[NodeKey, ...]) -> list[NodeKey]:
         direct = set(self._next_hops or ())
-        if Relays(self._members, self._pruned).decrypted_members():
-            # Packets that a peer decrypts and relays to this node use the direct path too, so all members must know it.
+        has_decrypting_relays = bool(Relays(self._members, self._pruned).decrypted_members())
+        if has_decrypting_relays:
+            # Without end-to-end encryption, relayed packets use the direct paths too. So all members must know these.
             direct.update(self._direct_peers or ())
-        if self._next_hops is None or self._direct_peers is None:
-            # Shortly after a restart, keep the published peers that follow the relay.
-            direct.update(published[1:])
-        writer.set_via(self._choice.via(key for key in direct if self._members.rings.is_peer(key)))
+        is_starting = self._next_hops is None or self._direct_peers is None
+        if is_starting:
+            direct.update(published[1:])  # Keep the peers that follow the relay.
+        return [key for key in direct if self._members.rings.is_peer(key)]

@@ -30,7 +30,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from smeg.wire import PayloadKind
+from smeg.wire import PayloadKind, unpack
 
 
 class OwnRole(Behaviour):
@@ -79,12 +79,12 @@ class OwnRole(Behaviour):
             case m.MembersChanged() | m.LivenessChanged() | m.RttsMeasured():
                 self._reachability.update(message, now)
 
-    def _reason_to_stay_peer(self) -> str:
-        """For `status`: why this node must be a peer even if it is unreachable. Empty if there is no such reason."""
-        own_devices = self._context.committer.stored.statics
-        if own_devices or self._context.backup_devices:
+    def _reason_to_stay_peer(self) -> str | None:
+        """Why this node must be a peer even if it is unreachable, if it must."""
+        own_devices, devices_as_failover_peer = self._context.committer.stored.statics, self._context.backup_devices
+        if own_devices or devices_as_failover_peer:
             return "devices connect to it"
-        return "it forwards packets for others" if self._settings.forwards_for_others else ""
+        return "it forwards packets for others" if self._settings.forwards_for_others else None
 
     def record_contents(self, allowed: Role) -> OwnRecord:
         """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
@@ -103,15 +103,15 @@ class OwnRole(Behaviour):
         if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
             return contents
         contents = replace(contents, keepalive=self._settings.keepalive)
-        stays_peer = self._reason_to_stay_peer() or self._reachability.is_fallback_peer
+        stays_peer = self._reason_to_stay_peer() is not None or self._reachability.is_fallback_peer
         return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)
 
     def update_record(self) -> None:
         writer = self._context.publisher.writer
         contents, before = self.record_contents(writer.certified.role), writer.wanted
-        are_endpoints_provisional = self._settings.provisional and self._port_mapping is None
-        if are_endpoints_provisional and contents.gossip and before.gossip:
-            # The new addresses are only a guess until the port mapping is done, so the published ones stay.
+        are_endpoints_guessed = self._settings.provisional and self._port_mapping is None
+        if are_endpoints_guessed and contents.gossip and before.gossip:
+            # `provisional` addresses are only a guess until the port mapping is done, so the published ones stay.
             wireguard = tuple(Endpoint(endpoint.host, self._interface.listen_port) for endpoint in before.wireguard)
             contents = replace(contents, gossip=before.gossip, wireguard=wireguard)
         writer.set_name(contents.name)
@@ -133,8 +133,7 @@ class OwnRole(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         # In a dry run there is no interface that could answer a test.
-        can_be_tested = self._interface.backend != "dry-run"
-        self._reachability.enabled = can_be_tested and self._needs_tests()
+        self._reachability.enabled = self._interface.backend != "dry-run" and self._needs_tests()
         out = self._reachability.act(schedule)
         if self._reachability.enabled:
             self._nat_address = self._reachability.nat_address
@@ -151,7 +150,7 @@ class OwnRole(Behaviour):
         if self._context.publisher.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
             return ""
         is_diallable = self._reachability.outcome is Outcome.DIALLABLE
-        if reason := self._reason_to_stay_peer():
+        if (reason := self._reason_to_stay_peer()) is not None:
             return reason if is_diallable else f"{reason}, although other members cannot connect to it"
         if not is_diallable:
             return "it acts as a peer because no other peer answers" if self._reachability.is_fallback_peer else ""
@@ -167,8 +166,9 @@ class OwnRole(Behaviour):
         """Handle a member's request for a test, the local result of that test, or a member's result for this node."""
         if isinstance(message, m.DialledBack):
             return self._responder.report_result(message, self._context.directory.members, self._udp_reach)
-        with suppress(RemoteError):
-            if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
+        with suppress(RemoteError):  # A malformed message is dropped, and counts as no response.
+            kind, _ = unpack(message.payload)
+            if kind is PayloadKind.DIAL_BACK_REQUEST:
                 return self._responder.start_test(message, self._context.directory.members, now)
             self._reachability.add_result(message, now)
         return []

@@ -3,14 +3,15 @@
 In each round, up to three peers (*testers*) dial back: each connects to the gossip port, and tries a WireGuard
 handshake (`dial_backs.py`). The majority of the results is the round's `Outcome`. A tester is *outside* if it is on
 another network than this node. Success is proof but a timeout is not, so a node that was reached at its current
-endpoints stays diallable while any outside tester gets through.
+endpoints (`is_proven`) stays diallable while any outside tester gets through. A tester that does not respond is
+`unanswered`. One whose own network may have blocked the test is `inconclusive`.
 
 A change of role moves tunnels, so several rounds have to agree first (`hysteresis.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from math import inf
 from random import Random
 
@@ -94,8 +95,8 @@ class TesterSelector:
         return self._sample(self._eligible(self.members.rings.clients), ())
 
     def port_forwarded_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
-        """The testers on this node's LAN that also have a public address, unless this node has one, too. Members that
-        reach them through the router would not reach this node, so they count as failed outside testers."""
+        """The testers on this node's LAN for which the router forwards ports. Empty if it does so for this node, too.
+        Such a tester shows that the mesh extends beyond the LAN, where nobody can reach this node."""
         if self._own not in self.members or _has_public_ipv4(self.members[self._own].record):
             return []
         records = {key: self.members[key].record for key in neighbours if key in self.members}
@@ -168,7 +169,7 @@ class Reachability:
         self._entropy = entropy
         self._testers = TesterSelector(own, random)
         self._hysteresis = Hysteresis()
-        self._retry_backoff = Backoff(None, MIN_RETRY_WAIT, MAX_RETRY_WAIT, 2 * MAX_RETRY_WAIT)
+        self._retry_backoff = Backoff(first=MIN_RETRY_WAIT, longest=MAX_RETRY_WAIT, reset_after=2 * MAX_RETRY_WAIT)
         self._fallback = FallbackPeer(self._testers)
         self._mesh = mesh
         self._round: Round | None = None
@@ -273,49 +274,52 @@ class Reachability:
         self._round = None
         if ended.decides_role:
             self._apply_round(ended, now)
+            # No tester can run the test if this node's connections now come from another address.
+            all_declined = not (ended.results or ended.inconclusive or ended.unanswered)
+            if all_declined and self.nat_address is not None:
+                self.nat_address = None
+                self.endpoints_changed(now)
         return ended.finish(self._testers.members, self._testers.names_of_outdated_peers())
 
-    def _outcome_of(self, results: Mapping[NodeKey, m.DialBackResult], outside: list[NodeKey]) -> Outcome | None:
-        """Combine the results of a round. `outside` are the outside testers. None if the round is inconclusive."""
-        if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(results[key]) for key in outside):
+    def _outcome_of(self, ended: Round, outside: list[NodeKey], port_forwarded: list[NodeKey]) -> Outcome | None:
+        """Combine the results of a round. None if they allow no conclusion."""
+        outcomes = (Outcome.of_result(ended.results[key]) for key in (*outside, *port_forwarded))
+        if self._hysteresis.is_proven and Outcome.DIALLABLE in outcomes:
             return Outcome.DIALLABLE
-        majority = majority_outcome(results.values())
+        if port_forwarded:
+            return Outcome.PRIVATE
+        majority = majority_outcome(ended.results.values())
         if outside:
-            # Testers that count as outside only because their ports are forwarded count as failed.
-            return majority if any(result.outside for result in results.values()) else Outcome.PRIVATE
+            return majority
         # Success on the LAN proves nothing if the testers themselves are unreachable from outside.
-        is_lan_only = majority is Outcome.DIALLABLE and not any(map(self._testers.is_diallable, results))
+        is_lan_only = majority is Outcome.DIALLABLE and not any(map(self._testers.is_diallable, ended.results))
         # Nor can testers on the LAN contradict an earlier outside tester.
         return None if is_lan_only or self._had_outside_tester else majority
 
     def _apply_round(self, ended: Round, now: float) -> None:
         outside = [key for key, result in ended.results.items() if result.outside]
-        outside = outside or self._testers.port_forwarded_among(ended.results)
-        self._testers.outside = outside
-        outcome = self._outcome_of(ended.results, outside)
-        self._had_outside_tester |= bool(outside)
+        port_forwarded = [] if outside else self._testers.port_forwarded_among(ended.results)
+        outcome = self._outcome_of(ended, outside, port_forwarded)
+        self._testers.outside = outside or port_forwarded
+        counts_as_outside = bool(self._testers.outside)
+        self._had_outside_tester |= counts_as_outside
         if outcome is not None:
             self.last_outcome = outcome
-        if outside and outcome not in (None, Outcome.DIALLABLE):
+        if counts_as_outside and outcome not in (None, Outcome.DIALLABLE):
             # A peer outside this network is alive, so this node can be a client again.
             self._fallback.end()
         if self.enabled:
-            wait = self._hysteresis.count_round(outcome, now, from_outside=bool(outside))
-            if ended.inconclusive and not outside:
+            wait = self._hysteresis.count_round(outcome, now, from_outside=counts_as_outside)
+            if ended.inconclusive and not counts_as_outside:
                 wait = min(wait, self._retry_backoff.failed(now))
             self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
-        self._update_nat_address(ended, outcome, now)
+        self._update_nat_address(ended, outcome)
 
-    def _update_nat_address(self, ended: Round, outcome: Outcome | None, now: float) -> None:
-        """Adopt the address at which testers reached this node. Drop it once the node is accepted as unreachable, or if
-        no tester could run the test because this node's connections now come from another address."""
+    def _update_nat_address(self, ended: Round, outcome: Outcome | None) -> None:
+        """Adopt the address at which testers reached this node. Drop it once the node is accepted as unreachable."""
         addresses = sorted(result.unpublished for result in ended.results.values() if result.unpublished)
         if addresses:
             # A public address is preferred, because only the router's neighbours can reach a private one.
             self.nat_address = max(addresses, key=lambda address: (is_public(address), addresses.count(address)))
-        elif self.nat_address is not None and outcome is not Outcome.DIALLABLE:
-            has_moved = not (ended.results or ended.inconclusive or ended.unanswered)
-            if has_moved or self._hysteresis.accepted is not Outcome.DIALLABLE:
-                self.nat_address = None
-            if has_moved:
-                self.endpoints_changed(now)
+        elif Outcome.DIALLABLE not in (outcome, self._hysteresis.accepted):
+            self.nat_address = None

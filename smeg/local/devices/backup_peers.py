@@ -1,6 +1,7 @@
 """Validates the backup peer and the key of a new device, and lists the devices that a peer backs up.
 
-A device fails over to its backup peer, called `spare` in the CLI and in saved data, when its primary peer is down."""
+A device fails over to its backup peer, called `spare` in the CLI and in saved data, when its primary peer is down.
+It cannot be a *hidden* member (ephemeral and offline), or one in *quarantine* (its invitation token was overused)."""
 
 from __future__ import annotations
 
@@ -70,23 +71,26 @@ def find_backup_peer(context: MeshContext, name: str, renewed: Device | None) ->
 
 
 def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
-    """The details of a new device, with the key holder's proof that the device belongs to this node. Raises
-    `LocalError`, also if another peer already has a device with this key."""
-    directory = context.directory
-    others = context.facts.listings.get(details.wireguard, ())
-    for peer, device in others:
-        if peer != directory.own:
-            message = f"the device {device.name} of {directory.members[peer].record.name} has this key"
-            raise LocalError("key-taken", message, "remove that device first, or make another key")
+    """The details of a new device, with the key holder's proof that the device belongs to this node. `text` is the
+    proof in base64. Raises `LocalError`, also if the key is not free."""
+    _check_key_is_free(context, details.wireguard)
     if not text:
         return details
     try:
         proof = from_base64(text)
     except ValueError:
         proof = b""
-    if not is_proven(proof, details.wireguard, context.mesh, node_id(directory.own)):
+    if not is_proven(proof, details.wireguard, context.mesh, node_id(context.directory.own)):
         raise LocalError("bad-argument", "the proof is not for this key and this node", "use `smeg-cli device add`")
     return replace(details, proof=proof)
+
+
+def _check_key_is_free(context: MeshContext, wireguard: bytes) -> None:
+    """Raise `LocalError` if another peer lists a device with this key."""
+    for peer, device in context.facts.listings.get(wireguard, ()):
+        if peer != context.directory.own:
+            message = f"the device {device.name} of {context.directory.members[peer].record.name} has this key"
+            raise LocalError("key-taken", message, "remove that device first, or make another key")
 
 
 def describe_backup_peer(backup: Member) -> BackupPeer:

@@ -1,34 +1,17 @@
 """Handles the commands that add, renew, disable and remove this peer's devices (`Device`).
 
-The list of devices is saved first. Then it is published in an annex, and the devices are added to this node's WireGuard
-interface. A device without `details` comes from the older command `export --static`. On disk, devices are `statics`.
-A device may also have a backup peer (`spare` in requests and responses).
+The list of devices is saved first, as `statics`. Then it is gossiped in an annex, a signed document beside this node's
+record, and the devices are added to the WireGuard interface. A device without `details` comes from the older command
+`export --static`. A device may have a backup peer (`spare`), and a `proof` that its key holder has chosen this peer.
 """
 
 from __future__ import annotations
 
 from unicodedata import normalize
 
+from smeg.commands import devices as commands
 from smeg.commands.declaration import R
-from smeg.commands.devices import (
-    ADD_DEVICE,
-    ADD_STATIC,
-    DELETE_DEVICE,
-    DISABLE_DEVICE,
-    ENABLE_DEVICE,
-    PREPARE_DEVICE,
-    RENEW_DEVICE,
-    AddDeviceRequest,
-    AddedDevice,
-    AddStaticRequest,
-    DeletedDevice,
-    DeleteDeviceRequest,
-    DeviceArguments,
-    PreparedDevice,
-    PrepareDeviceRequest,
-    RenewDeviceRequest,
-    SwitchedDevice,
-)
+from smeg.commands.devices import AddDeviceRequest, AddedDevice, AddStaticRequest, DeletedDevice, SwitchedDevice
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address, overlay_prefix
@@ -45,19 +28,9 @@ from smeg.local.devices.device_identity import change_tags, with_address
 from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
 from smeg.model.addressing.ipv4 import exported_device_address
+from smeg.model.devices import device_list
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.device_list import (
-    LABEL,
-    LIFETIME,
-    NEVER,
-    Device,
-    backup_peer_of,
-    bodies,
-    body,
-    still_valid,
-    with_device,
-    without_device,
-)
+from smeg.model.devices.device_list import NEVER, Device, backup_peer_of, still_valid, with_device, without_device
 from smeg.model.devices.numbers import address_in_file
 from smeg.replacing import replace
 
@@ -74,44 +47,42 @@ class DeviceCommands:
     def announce(self) -> list[Message]:
         """Publish the saved devices, and request tunnels for them."""
         devices = self._committer.stored.statics
-        wanted = bodies(devices)
+        wanted = device_list.bodies(devices)
         for label in sorted(self._labels | wanted.keys()):
             self._context.publisher.annexes.set(label, wanted.get(label, b""))
         self._labels = frozenset(wanted)
         return [self._served.serve(devices)]
 
-    @method_handles(ADD_STATIC)
-    def add(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
+    @method_handles(commands.ADD_STATIC)
+    def add_static(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
         publisher, wall = self._context.publisher, self._context.wall()
         # A member may stay after its certificate has expired.
         until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
-        expires = min(wall + (arguments.get("expires") or LIFETIME), until)
+        expires = min(wall + (arguments.get("expires") or device_list.LIFETIME), until)
         others, added = self._new_device(arguments, expires)
-        return self._save_added(others, added)
+        return self._save_new(others, added)
 
-    @method_handles(ADD_DEVICE)
+    @method_handles(commands.ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
-        lifetime = arguments.get("expires")
-        others, added = self._new_device(arguments, self._context.wall() + lifetime if lifetime else NEVER)
+        others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
         added = replace(added, details=with_address(self._context, self._details(added, arguments)))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
-        return self._save_added(others, added, documents)
+        return self._save_new(others, added, documents)
 
-    @method_handles(PREPARE_DEVICE)
-    def prepare(self, arguments: PrepareDeviceRequest) -> Change[PreparedDevice]:
+    @method_handles(commands.PREPARE_DEVICE)
+    def prepare(self, arguments: commands.PrepareDeviceRequest) -> Change[commands.PreparedDevice]:
         existing = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
         self._check_is_peer(label_or_text(arguments.get("name", "")))
         return Change(response=prepare_config(self._context, arguments, existing))
 
-    @method_handles(RENEW_DEVICE)
-    def renew(self, arguments: RenewDeviceRequest) -> Change[AddedDevice]:
-        context, old, lifetime = self._context, self._own_device(arguments["name"]), arguments.get("expires")
+    @method_handles(commands.RENEW_DEVICE)
+    def renew(self, arguments: commands.RenewDeviceRequest) -> Change[AddedDevice]:
+        context, old = self._context, self._own_device(arguments["name"])
         self._check_is_peer()
         if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
             message = f"nothing was changed: {old.name} has got a new file meanwhile"
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
-        default_expiry = NEVER if arguments.get("never_expires") else old.expires
-        expires = context.wall() + lifetime if lifetime else default_expiry
+        expires = self._expiry(arguments, default=NEVER if arguments.get("never_expires") else old.expires)
         remaining = without_device(self._committer.stored.statics, old.name)
         *others, new = with_device(remaining, old.name, arguments["wireguard"], context.wall(), expires)
         self._check_can_publish(others, new)
@@ -119,7 +90,11 @@ class DeviceCommands:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
         documents = carry_over(context, old, new, arguments.get("tags", ()))
-        return self._save_added(others, new, documents)
+        return self._save_new(others, new, documents)
+
+    def _expiry(self, arguments: AddDeviceRequest, default: int) -> int:
+        lifetime = arguments.get("expires")
+        return self._context.wall() + lifetime if lifetime else default
 
     def _details(self, device: Device, arguments: AddDeviceRequest, renewed: Device | None = None) -> DeviceDetails:
         """The details that follow from the arguments, without an IPv4 address. Raises `LocalError`."""
@@ -147,31 +122,29 @@ class DeviceCommands:
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
         if new.wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
-        if not self._context.publisher.annexes.fits(LABEL, body((*others, new))):
+        if not self._context.publisher.annexes.fits(device_list.LABEL, device_list.body((*others, new))):
             message = f"this peer already has {len(others)} devices, and no room for another"
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
 
-    def _save_added(
-        self, others: list[Device], added: Device, documents: tuple[bytes, ...] = ()
-    ) -> Change[AddedDevice]:
+    def _save_new(self, others: list[Device], new: Device, documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
         mesh, publisher = self._context.mesh, self._context.publisher
         response: AddedDevice = {
-            "name": added.name,
-            "address": str(overlay_address(mesh, added.wireguard)),
-            "ipv4": str(address_in_file(added) or exported_device_address(mesh, added.wireguard)),
+            "name": new.name,
+            "address": str(overlay_address(mesh, new.wireguard)),
+            "ipv4": str(address_in_file(new) or exported_device_address(mesh, new.wireguard)),
             "prefix": str(overlay_prefix(mesh)),
-            "expires": added.expires,
+            "expires": new.expires,
             "endpoints": [str(endpoint) for endpoint in publisher.record.wireguard],
             "remarks": [],
             "changed": True,
         }
-        if (backup := backup_peer_of(added, self._context.directory.members)) is not None:
+        if (backup := backup_peer_of(new, self._context.directory.members)) is not None:
             response["spare"] = describe_backup_peer(self._context.directory.members[backup])
-        return replace(self._save_devices((*others, added), response), documents=documents)
+        return replace(self._save_devices((*others, new), response), documents=documents)
 
-    @method_handles(DELETE_DEVICE)
-    def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
+    @method_handles(commands.DELETE_DEVICE)
+    def delete(self, arguments: commands.DeleteDeviceRequest) -> Change[DeletedDevice]:
         self._check_is_peer()
         before, name = self._committer.stored.statics, label_or_text(arguments["name"])
         devices = without_device(before, name)
@@ -180,12 +153,12 @@ class DeviceCommands:
             raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
         return self._save_devices(devices, DeletedDevice(name=arguments["name"], changed=True))
 
-    @method_handles(DISABLE_DEVICE)
-    def disable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
+    @method_handles(commands.DISABLE_DEVICE)
+    def disable(self, arguments: commands.DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), disabled=True)
 
-    @method_handles(ENABLE_DEVICE)
-    def enable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
+    @method_handles(commands.ENABLE_DEVICE)
+    def enable(self, arguments: commands.DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), disabled=False)
 
     def _set_disabled(self, device: Device, disabled: bool) -> Change[SwitchedDevice]:
@@ -211,16 +184,19 @@ class DeviceCommands:
         hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
 
-    def _check_is_peer(self, new_device: str = "") -> None:
-        """Raise `LocalError` on a client. With the name of a `new_device`, the hint has the command to add it."""
+    def _check_is_peer(self, new_device: str | None = None) -> None:
+        """Raise `LocalError` if this node is a client, by its certificate or because it publishes no endpoints."""
         publisher = self._context.publisher
         if publisher.certified.role is not Role.PEER or not publisher.record.wireguard:
-            members = self._context.directory.members.values()
-            peers = sorted(member.record.name for member in members if member.role is Role.PEER)
-            hint = f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
-            if new_device and (peer := better_peer(self._context.directory, publisher.record, can_serve=False)):
-                hint = f"run `smeg-cli device add {self._context.directory.mesh_name} {new_device}` on {peer}"
-            raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
+            message = "this node is a client, so devices cannot connect to it"
+            raise LocalError("static-needs-peer", message, self._hint_to_use_peer(new_device))
+
+    def _hint_to_use_peer(self, new_device: str | None) -> str:
+        directory = self._context.directory
+        if new_device and (peer := better_peer(directory, self._context.publisher.record, can_serve=False)):
+            return f"run `smeg-cli device add {directory.mesh_name} {new_device}` on {peer}"
+        peers = sorted(member.record.name for member in directory.members.values() if member.role is Role.PEER)
+        return f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
 
     def _save_devices(self, devices: tuple[Device, ...], response: R) -> Change[R]:
         files = replace(self._committer.stored, statics=devices)

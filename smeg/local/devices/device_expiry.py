@@ -1,7 +1,7 @@
-"""Makes the expiry or eviction of a device permanent, so that setting a clock back cannot revive the device.
+"""Makes it permanent that a device has expired or was evicted by an admin, so that no clock change can revive it.
 
-The peer that added the device deletes it from its saved list (`statics`). A backup peer (`spare`) cannot change that
-peer's list, and that peer may be offline. So the backup peer saves which of the listed devices it has seen expire.
+The peer that added the device deletes it from its saved list (`statics`). A backup peer (`details.spare`) cannot change
+the list that this peer publishes in an annex, a signed document. So it saves which listed devices it has seen expire.
 """
 
 from __future__ import annotations
@@ -39,8 +39,7 @@ class DeviceExpiry(Behaviour):
         self._annexes = context.directory.facts.annexes
 
     def update(self, message: Message, now: float) -> None:
-        # An update in which only the time has changed causes no check. The clock may have jumped, and it takes some
-        # seconds until other members have shown whether the clock is right.
+        # A clock change alone triggers no check, because it takes some seconds to learn whether the new time is right.
         annexes = self._context.directory.facts.annexes
         if isinstance(message, m.MembersChanged | m.AuthorityChanged) or annexes is not self._annexes:
             self._annexes, self._check_at = annexes, now
@@ -52,16 +51,17 @@ class DeviceExpiry(Behaviour):
         # A clock that is known to be ahead of the other members' clocks must not expire a device permanently.
         wall = min(context.wall(), context.setting_signer.time())
         evicted = context.facts.evicted_devices
-        own = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
-        listed = listed_by_anybody(context.directory.facts.annexes)
-        backup_devices = [each for each in listed if each.details and each.details.spare == context.directory.own]
-        expired = {(each.expires, each.wireguard) for each in backup_devices if each.expires <= wall}
-        remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
-
-        waits = [each.expires - wall for each in (*own, *backup_devices) if wall < each.expires < NEVER]
+        kept = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
+        backed_up = self._devices_backed_up_here()
+        waits = [each.expires - wall for each in (*kept, *backed_up) if wall < each.expires < NEVER]
         self._check_at = schedule.now + min(POLL_SECONDS, *waits) if waits else None
-        if (own, remembered) == (stored.statics, stored.expired_devices):
+        expired = {(each.expires, each.wireguard) for each in backed_up if each.expires <= wall}
+        remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
+        if (kept, remembered) == (stored.statics, stored.expired_devices):
             return []
-        context.committer.commit(Change(files=replace(stored, statics=own, expired_devices=remembered), retry=True))
-        # Remove the tunnels at once, even if the disk is full.
-        return self._announce()
+        context.committer.commit(Change(files=replace(stored, statics=kept, expired_devices=remembered), retry=True))
+        return self._announce()  # Remove the tunnels at once, even if the disk is full.
+
+    def _devices_backed_up_here(self) -> list[Device]:
+        listed = listed_by_anybody(self._context.directory.facts.annexes)
+        return [each for each in listed if each.details and each.details.spare == self._context.directory.own]

@@ -1,6 +1,7 @@
 """Gives the CLI the data for a device's WireGuard config files, and records what the CLI has put into them.
 
-A device has one file for its own peer, and a second one if it has a backup peer (`spare`).
+A device has one file for its own peer, and a second one if it has a backup peer, which requests and responses call
+`spare`. The response also suggests a `better_peer` if devices can reach another peer more easily than this one.
 """
 
 from __future__ import annotations
@@ -25,32 +26,37 @@ from smeg.replacing import replace
 def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: Device | None) -> PreparedDevice:
     """`old` is the existing device, if it is getting a new key. Raises `LocalError`."""
     name = old.name if old is not None else label_or_text(arguments.get("name", ""))
-    details = (old.details if old is not None else None) or DeviceDetails(b"")
     response: PreparedDevice = {
         "name": name,
         "endpoint": best_endpoint(context.publisher.record.wireguard),
         "spare_id": "",
         "options": (old.file_options if old is not None else FileOptions()).fields(),
-        "exit": details.exit,
+        "exit": False,
         "namesakes": _others_with_name(context, name),
         "warnings": [],
     }
-    if details.disabled:
-        response["warnings"].append(f"{name} stays disabled until you run `smeg-cli device enable {name}`")
     if peer := better_peer(context.directory, context.publisher.record):
         response["better_peer"] = peer
     if old is not None:
         response["wireguard"] = wireguard_text(old.wireguard)
     backup_name = arguments.get("spare")
-    if backup_name is None and details.spare:
-        if details.spare in context.directory.members:
-            backup_name = node_id(NodeKey(details.spare))
-        else:
-            response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
+    if old is not None and old.details is not None:
+        response["exit"] = old.details.exit
+        if old.details.disabled:
+            response["warnings"].append(f"{name} stays disabled until you run `smeg-cli device enable {name}`")
+        if backup_name is None and old.details.spare:
+            backup_name = _previous_backup_id(context, NodeKey(old.details.spare), response["warnings"])
     if backup_name:
         backup = find_backup_peer(context, backup_name, old)
         response["spare"], response["spare_id"] = describe_backup_peer(backup), node_id(backup.key)
     return response
+
+
+def _previous_backup_id(context: MeshContext, backup: NodeKey, warnings: list[str]) -> str | None:
+    if backup in context.directory.members:
+        return node_id(backup)
+    warnings.append("the spare peer is no longer a member, so there is no second file; see --spare")
+    return None
 
 
 def _others_with_name(context: MeshContext, name: str) -> list[str]:
@@ -63,7 +69,8 @@ def _others_with_name(context: MeshContext, name: str) -> list[str]:
 
 
 def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
-    """Record the inputs of the config files in `details`, which has its backup peer. Raises `LocalError`."""
+    """Record the inputs of the config files in `details`, which has its backup peer. A request without
+    `domain` describes no file, and records nothing. Raises `LocalError`."""
     if "domain" not in arguments:
         return details
     fields: dict[str, object] = {

@@ -1,4 +1,6 @@
-"""Assigns a new device its IPv4 address, and signs the tags by which access rules select devices."""
+"""Assigns a new device its IPv4 address, and signs the tags by which access rules select devices.
+
+Each peer saves its devices as `statics`, and publishes them in `annexes`, signed documents beside its node record."""
 
 from __future__ import annotations
 
@@ -21,9 +23,8 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
     directory = context.directory
     others = (*context.committer.stored.statics, *listed_by_anybody(directory.facts.annexes))
-    address = choose_address(
-        context.mesh, context.facts.network, directory.own, directory.members, others, int.from_bytes(details.wireguard)
-    )
+    network, random_number = context.facts.network, int.from_bytes(details.wireguard)
+    address = choose_address(context.mesh, network, directory.own, directory.members, others, random_number)
     return replace(details, ipv4=str(address), added=context.setting_signer.time())
 
 
@@ -35,7 +36,7 @@ def grant_to_device(
         raise LocalError("bad-argument", f"{device.name} is a device, so it can only have tags", "give only --tag")
     documents, all_tags = change_tags(context, peer, device, arguments.get("tags", ()), arguments.get("revoke") is True)
     if not documents:
-        context.committer.raise_if_write_failed()
+        context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
     response = NodePermissions(
         name=device.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
         already=not documents, changed=bool(documents),
@@ -51,7 +52,9 @@ def change_tags(
     state = context.directory.setting(tags.device_setting_name(peer, device))
     before, checked = tags.merged_device_tags(device, state), tags.parse_tags(requested)
     after = tags.apply_change(before.tags, checked, revoke)
+    # Equal tags are signed again to resolve a conflict, in which a revocation has overruled a concurrent grant.
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)
+    # The id ties the tags to this addition of the device, so that they do not apply if it is added again.
     value = before.next_value(after, tags.device_admission_id(device))
     return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)

@@ -24,18 +24,22 @@ from smeg.rules.signed_rules import SignedRules, pack, rules_of
 
 
 def inherit_details(context: MeshContext, details: DeviceDetails, old: Device) -> DeviceDetails:
-    """The details for the new key, with those that carry over from the old one. An IPv4 address that has been lost to a
-    conflict is replaced. Raises `LocalError`."""
+    """The details for the new key. It inherits the name as the user typed it, whether the device is disabled, and the
+    IPv4 address unless that was lost to a conflict. Raises `LocalError`."""
     if old.details is None:
         return with_address(context, details)
     details = replace(details, typed_name=old.details.typed_name).with_disabled(old.details.disabled)
-    # The annexes may not yet show this node's latest changes, but its files do.
-    own, address = context.directory.own, overlay_address(context.mesh, old.wireguard)
-    devices = context.facts.devices
-    others = {at: (peer, each) for at, (peer, each) in devices.items() if (each.primary_peer or peer) != own}
-    if address not in device_addresses(context.facts.network, {**others, address: (own, old)}):
+    if not _still_holds_ipv4(context, old):
         return with_address(context, details)
     return replace(details, ipv4=old.details.ipv4, added=old.details.added)
+
+
+def _still_holds_ipv4(context: MeshContext, old: Device) -> bool:
+    """Checks `old` only against other peers' devices, because this node's published list may be outdated."""
+    own, old_address = context.directory.own, overlay_address(context.mesh, old.wireguard)
+    listed = context.facts.devices.items()
+    others = {address: (peer, device) for address, (peer, device) in listed if (device.primary_peer or peer) != own}
+    return old_address in device_addresses(context.facts.network, {**others, old_address: (own, old)})
 
 
 def carry_over(context: MeshContext, old: Device, new: Device, new_tags: Iterable[str]) -> tuple[bytes, ...]:
@@ -71,10 +75,11 @@ def _rules_with_new_key(context: MeshContext, old: Device, new: Device) -> Signe
     old_id, new_id = wireguard_text(old.wireguard), wireguard_text(new.wireguard)
     if not any(old_id in ids for rules in (current, after_rollback) for ids in rules.names.values()):
         return None
-    if current.until:
+    is_on_trial, has_concurrent_edit = current.until != 0, bool(state.lost)
+    if is_on_trial:
         message = f"nothing was changed: the rules have to be signed again for {old.name}, but they are on trial"
         raise LocalError("rules-on-trial", message, "run `smeg-cli rules confirm` or `smeg-cli rules undo` first")
-    if state.lost:
+    if has_concurrent_edit:
         message = f"nothing was changed: the rules name {old.name}, and two admins have changed them at the same time"
         raise LocalError("bad-rules", message, "resolve that conflict first: see `smeg-cli status`")
     names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in current.names.items()}

@@ -1,8 +1,8 @@
 """Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
-Of a device's two peers, the one with the higher epoch number is active. When the device connects to the
-standby peer, that peer takes over by raising its epoch. Epochs and handshake times (`HandshakeReport`) are published in
-an annex, which also preserves them across a restart. It changes on each connect or disconnect, and otherwise hourly.
+Of a device's two peers, the one with the higher epoch is active. When the device connects to the standby peer, that
+peer takes over by raising its epoch. Epochs and handshake times are gossiped in an annex, a signed document beside the
+node record, which also preserves them across a restart. It changes on each connect or disconnect, or else hourly.
 """
 
 from __future__ import annotations
@@ -11,12 +11,11 @@ from collections.abc import Iterator, Mapping
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.devices.backup_peers import MAX_BACKUP_DEVICES, devices_backed_by
 from smeg.local.devices.device_expiry import remembered_as_expired
-from smeg.model.devices import handshake_reports as device_sightings
+from smeg.model.devices import handshake_reports
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, valid_listing
 from smeg.model.devices.handshake_reports import MAX_EPOCH, NO_HANDSHAKE, HandshakeReport, published_report
 from smeg.problems.members import DEVICE_KEY_CONFLICT, TOO_MANY_DEVICES
@@ -30,6 +29,7 @@ REFRESH_SECONDS = 3600
 TAKEOVER_INTERVAL_SECONDS = 10.0
 TAKEOVER_BURST = 10
 """A token bucket limits the takeovers of one device: this many at once, then one in each interval."""
+_AT_ONCE = 0.0
 
 
 class ServedDevices(Behaviour):
@@ -55,25 +55,34 @@ class ServedDevices(Behaviour):
 
     def serve(self, own: tuple[Device, ...]) -> m.DevicesServed:
         """Recompute the served devices. `own` are this node's saved devices."""
-        context, directory = self._context, self._directory
+        context = self._context
         self._own, self._is_outdated = own, False
-        devices = context.facts.devices.values()
-        own_keys = {device.wireguard for device in own}
-        excluded = own_keys | remembered_as_expired(context, (device for _, device in devices))
-        others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
-        backed_up = devices_backed_by(directory.own, directory.members, others)
+        backed_up = self._devices_to_back_up()
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
-        keys = own_keys | {device.wireguard for device in context.backup_devices}
-        standby = {
-            device.wireguard: published_report(directory.facts.annexes, peer, device.wireguard).epoch
-            for peer, device in devices
-            if device.wireguard in keys and peer != directory.own and self._has_two_peers(device)
-        }
+        keys = {device.wireguard for device in (*own, *context.backup_devices)}
         enabled = (device for device in own if device.details is None or not device.details.disabled)
-        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), standby)
-        self._problems = [*self._key_conflicts(), *_too_many(len(backed_up))]
-        self._update_at = 0.0 if keys or self._reports else None
+        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._standby_epochs(keys))
+        self._problems = list(self._key_conflicts())
+        if (count := len(backed_up)) > MAX_BACKUP_DEVICES:
+            message = f"{count} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
+            self._problems.append(TOO_MANY_DEVICES.problem(message))
+        self._update_at = _AT_ONCE if keys or self._reports else None
         return self._served
+
+    def _devices_to_back_up(self) -> list[Device]:
+        devices = self._context.facts.devices.values()
+        excluded = remembered_as_expired(self._context, (device for _, device in devices))
+        excluded |= {device.wireguard for device in self._own}
+        others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
+        return devices_backed_by(self._directory.own, self._directory.members, others)
+
+    def _standby_epochs(self, keys: set[bytes]) -> dict[bytes, int]:
+        """For those of these devices whose other peer is active, that peer's epoch."""
+        return {
+            device.wireguard: published_report(self._directory.facts.annexes, peer, device.wireguard).epoch
+            for peer, device in self._context.facts.devices.values()
+            if device.wireguard in keys and peer != self._directory.own and self._has_two_peers(device)
+        }
 
     def _has_two_peers(self, device: Device) -> bool:
         return device.details is not None and self._directory.own in (device.primary_peer, device.details.spare)
@@ -90,9 +99,9 @@ class ServedDevices(Behaviour):
         wall, keys = self._context.wall(), [device.wireguard for device in (*self._own, *self._context.backup_devices)]
         self._update_at = None
         before = {key: self._last_report(key) for key in keys}
-        current = {key: self._next_report(key, last, wall, now) for key, last in before.items()}
+        current = {key: self._advance(key, last, wall, now) for key, last in before.items()}
         self._reports = current if any(_is_worth_publishing(before[key], current[key]) for key in keys) else before
-        self._context.publisher.annexes.set(device_sightings.LABEL, device_sightings.body(self._reports))
+        self._context.publisher.annexes.set(handshake_reports.LABEL, handshake_reports.body(self._reports))
 
     def _last_report(self, key: bytes) -> HandshakeReport:
         """After a restart, or the loss of the database, only the published annex has the last report."""
@@ -100,9 +109,11 @@ class ServedDevices(Behaviour):
         last = self._reports.get(key, NO_HANDSHAKE)
         return published if last == NO_HANDSHAKE or published.epoch > last.epoch else last
 
-    def _next_report(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
+    def _advance(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
+        """Take over a device that has connected here, and schedule the next update. Returns the new report."""
         epoch, other_epoch = last.epoch, self._served.standby.get(key)
-        if other_epoch is not None and self._seen.connected_standby.get(key) == other_epoch and epoch <= other_epoch:
+        has_connected_here = self._seen.connected_standby.get(key) == other_epoch
+        if other_epoch is not None and has_connected_here and epoch <= other_epoch:
             if self._takeovers.take(key, now):
                 epoch = min(other_epoch + 1, MAX_EPOCH)
             else:
@@ -122,10 +133,9 @@ class ServedDevices(Behaviour):
     def _key_conflicts(self) -> Iterator[Problem]:
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
         context, directory = self._context, self._directory
-        listed = context.facts.listings if self._own else {}
         for device in self._own:
-            claims = listed.get(device.wireguard, [])
-            competitors: list[NodeKey] = [peer for peer, _ in claims if peer != directory.own]
+            claims = context.facts.listings.get(device.wireguard, [])
+            competitors = [peer for peer, _ in claims if peer != directory.own]
             if competitors and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
                 name = directory.members[competitors[0]].record.name
                 message = f"members do not reach the device {device.name}, because {name} lists its key, too"
@@ -134,9 +144,3 @@ class ServedDevices(Behaviour):
 
 def _is_worth_publishing(before: HandshakeReport, now: HandshakeReport) -> bool:
     return (before.epoch, before.connected) != (now.epoch, now.connected) or abs(now.at - before.at) >= REFRESH_SECONDS
-
-
-def _too_many(backed_up: int) -> Iterator[Problem]:
-    if backed_up > MAX_BACKUP_DEVICES:
-        message = f"{backed_up} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
-        yield TOO_MANY_DEVICES.problem(message)

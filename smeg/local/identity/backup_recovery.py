@@ -1,8 +1,8 @@
 """Brings a node up to date after a restore from a backup, and fences off the machine that the backup came from.
 
-Other members have this node's newest record and annexes. So a restored node (`StoredMesh.stale`) publishes nothing
-until it has received these, and copies its profile and devices from them. It then publishes its restore time in an
-annex. A daemon that sees a later restore time than its own has the older state, and stops the mesh.
+Other members have this node's newest record, and its annexes: the signed documents that it publishes beside the record.
+So a restored node (`StoredMesh.stale`) publishes nothing until it has received these, and copies its profile and
+devices from them. It then publishes its restore time. A daemon that sees a later one than its own stops the mesh.
 """
 
 from __future__ import annotations
@@ -17,11 +17,9 @@ from smeg.errors import Problem
 from smeg.local.changes import Change
 from smeg.local.contacts import introduce
 from smeg.local.context import MeshContext
-from smeg.local.identity.restore_annex import LABEL, body, restored_at
+from smeg.local.identity import restore_annex
 from smeg.local.record import sign_with_counter_jump
-from smeg.model.devices.device_list import LABEL as DEVICES
-from smeg.model.devices.device_list import published_devices
-from smeg.model.devices.evictions import LABEL as EVICTED
+from smeg.model.devices import device_list, evictions
 from smeg.problems.members import REPLACED_BY_RESTORE
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -37,38 +35,36 @@ CONTACTS_AFTER_RECOVERY = 2
 class BackupRecovery:
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._node = context.directory.own
-        self._lifecycle = context.lifecycle
         self._publisher = context.publisher
         self._committer = context.committer
         self._replicated_record: Record | None = None
         self._replicated_annexes: Mapping[str, Annex] = {}
-        self._timeout_at = 0.0
+        self._is_recovering = False
+        self._timeout_at = self._wait_until = 0.0
         self._duplicate_restored_at = 0
         """The restore time that a daemon with the same keys has reported directly. Its annex may never arrive here."""
-        self._wait_until = 0.0
 
     def begin(self, now: float) -> None:
-        self._publisher.paused = self._committer.stored.stale
+        self._is_recovering = self._publisher.paused = self._committer.stored.stale
         self._timeout_at = self._wait_until = now + WAIT_TIMEOUT
 
     def poll_waiting(self, schedule: Schedule) -> bool:
         """Whether this node still waits for its documents from other members. Schedules a wake-up for the timeout."""
         had_others = bool(self._committer.stored.contacts) or not self._context.directory.is_alone()
-        return self._publisher.paused and had_others and not schedule.is_due(self._wait_until)
+        return self._is_recovering and had_others and not schedule.is_due(self._wait_until)
 
     def update(self, message: Message, now: float) -> None:
         before = self._replicated_record, self._replicated_annexes
         match message:
             case m.MembersChanged():
-                own = message.members.get(self._node)
+                own = message.members.get(self._context.directory.own)
                 self._replicated_record = own.record if own is not None else None
             case m.FactsChanged():
-                self._replicated_annexes = message.facts.annexes.get(self._node, {})
+                self._replicated_annexes = message.facts.annexes.get(self._context.directory.own, {})
             case m.DuplicateWasRestored():
                 self._duplicate_restored_at = message.restored
-        has_update = self._publisher.paused and before != (self._replicated_record, self._replicated_annexes)
-        if has_update and self._lifecycle.is_member:
+        has_update = self._is_recovering and before != (self._replicated_record, self._replicated_annexes)
+        if has_update and self._context.lifecycle.is_member:
             self._wait_until = min(self._timeout_at, now + WAIT_AFTER_UPDATE)
 
     def replacement_problem(self) -> Problem | None:
@@ -81,14 +77,15 @@ class BackupRecovery:
 
     def _last_restored_at(self) -> int:
         """When the state of this node was restored last, as far as the members know."""
-        return restored_at(self._replicated_annexes[LABEL].body) if LABEL in self._replicated_annexes else 0
+        annex = self._replicated_annexes.get(restore_annex.LABEL)
+        return restore_annex.restored_at(annex.body) if annex is not None else 0
 
     def finish(self) -> None:
         """Start publishing, after the wait for newer documents if there was one."""
-        if self._publisher.paused:
-            self._publisher.paused = False
+        if self._is_recovering:
+            self._is_recovering = self._publisher.paused = False
             self._catch_up()
-        self._publisher.annexes.set(LABEL, body(self._committer.stored.restored))
+        self._publisher.annexes.set(restore_annex.LABEL, restore_annex.body(self._committer.stored.restored))
 
     def _catch_up(self) -> None:
         """Copy what this node had published after the backup: its profile, its devices and its device evictions."""
@@ -96,15 +93,16 @@ class BackupRecovery:
         record = self._publisher.record
         if self._replicated_record is not None and self._replicated_record.counter > record.counter:
             record = self._replicated_record
+        # The sequence number (`counter`) jumps ahead, in case there are still newer records elsewhere.
         resigned = sign_with_counter_jump(record, self._context.keys.identity, self._context.random)
         writer.resume(read_record(resigned))
         writer.set_profile(record.profile)
-        if EVICTED in annexes:
-            self._publisher.annexes.set(EVICTED, annexes[EVICTED].body)
+        if evictions.LABEL in annexes:
+            self._publisher.annexes.set(evictions.LABEL, annexes[evictions.LABEL].body)
         files = replace(
             stored,
             profile=record.profile,
-            statics=published_devices(annexes) if DEVICES in annexes else stored.statics,
+            statics=device_list.published_devices(annexes) if device_list.LABEL in annexes else stored.statics,
             restored=max(stored.restored, self._last_restored_at() + 1),
             stale=False,
         )

@@ -8,7 +8,8 @@ Nothing on this host tells a clone from a machine that has moved. So a duplicate
 4. The younger daemon pauses (`actors/node/duplicate_identity.py`). It keeps sending challenges, but responds to none.
    When it gets no more responses, it resumes with an uptime of zero.
 
-A daemon that was restored from a backup never pauses. The other daemon stops instead (`backup_recovery.py`).
+A daemon that was restored from a backup never pauses. The other daemon stops instead (`backup_recovery.py`). Payload
+kinds and errors call both challenges and responses "hellos" or "greetings".
 """
 
 from __future__ import annotations
@@ -23,14 +24,8 @@ from smeg.core import Message
 from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
-from smeg.local.identity.identity_challenges import (
-    MESSAGE_BYTES,
-    RANDOM_BYTES,
-    IdentityMessage,
-    MessageKind,
-    seal,
-    unseal,
-)
+from smeg.local.identity import identity_challenges
+from smeg.local.identity.identity_challenges import RANDOM_BYTES, IdentityMessage, MessageKind
 from smeg.local.startup import Keys
 from smeg.membership.reused_counters import COUNTER_SKIP
 from smeg.rate_limits import TokenBuckets
@@ -122,20 +117,22 @@ class DuplicateDetector:
         if not self._rate_limits.take(message.curve, now):
             raise RemoteError("member-rate", "the member sends too many greetings")
         kind, items = unpack(message.payload)
-        (sealed,) = expect(items, MESSAGE_BYTES)
+        (sealed,) = expect(items, identity_challenges.MESSAGE_BYTES)
         if kind is PayloadKind.DUPLICATE_HELLO and message.sender is not None:
             mirrored = pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, [sealed])
             return [m.SendToKeyHolders(message.mesh, message.curve, (), mirrored)]
-        if kind is not PayloadKind.DUPLICATE_HELLO_FORWARDED or message.mesh not in self._meshes:
-            return []
-        state, received = self._meshes[message.mesh], unseal(sealed, message.mesh, self._identity)
+        if kind is PayloadKind.DUPLICATE_HELLO_FORWARDED and message.mesh in self._meshes:
+            return self._handle_mirrored(message, sealed, now)
+        return []
+
+    def _handle_mirrored(self, message: m.Received, sealed: bytes, now: float) -> list[Message]:
+        state, received = self._meshes[message.mesh], identity_challenges.unseal(sealed, message.mesh, self._identity)
         if received.daemon == self._id:
             self._handle_echo(state, received)
-        elif received.purpose is MessageKind.RESPONSE:
+            return []
+        if received.purpose is MessageKind.RESPONSE:
             return self._handle_response(state, received, now)
-        elif self.pause is None:
-            return self._respond(state, received, Contact(message.curve, ()), now)
-        return []
+        return self._respond(state, received, Contact(message.curve, ()), now) if self.pause is None else []
 
     def _handle_echo(self, state: _MeshState, own: IdentityMessage) -> None:
         challenge = self._sent.get(own.nonce)
@@ -157,10 +154,10 @@ class DuplicateDetector:
 
     def _handle_response(self, state: _MeshState, response: IdentityMessage, now: float) -> list[Message]:
         own, challenge = state.config, self._sent.get(response.nonce)
-        if challenge is None or now - challenge.sent_at > NONCE_LIFETIME or response.restored < own.restored:
+        if challenge is None or now - challenge.sent_at > NONCE_LIFETIME:
             return []
-        if response.restored > own.restored:
-            return [m.DuplicateWasRestored(own.mesh, response.restored)]
+        if response.restored != own.restored:  # The daemon with the later restore time wins, whatever its uptime.
+            return [m.DuplicateWasRestored(own.mesh, response.restored)] if response.restored > own.restored else []
         state.duplicate_counter = max(state.duplicate_counter, response.counter)
         if self.pause is not None:
             self.pause.answered_at = max(self.pause.answered_at, challenge.sent_at)
@@ -183,6 +180,7 @@ class DuplicateDetector:
         out: list[Message] = []
         for mesh, state in self._meshes.items():
             if mesh in self._used_counters:
+                # A vanished duplicate needs the same cleanup as a paused one: members still have its record.
                 out.append(m.DuplicatePaused(mesh, self._used_counters.pop(mesh)))
             if state.config.contacts and schedule.is_due(self._next_challenge_at(state)):
                 out += self._send_challenge(state, now)
@@ -214,5 +212,5 @@ class DuplicateDetector:
         message = IdentityMessage(purpose, self._id, nonce, now - self._started_at, own.restored, own.counter)
         # A connection with this node's own key leads straight to the duplicate.
         kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if to.curve == self._curve else PayloadKind.DUPLICATE_HELLO
-        payload = pack(kind, [seal(message, mesh, self._identity)])
+        payload = pack(kind, [identity_challenges.seal(message, mesh, self._identity)])
         return m.SendToKeyHolders(mesh, to.curve, to.endpoints, payload)

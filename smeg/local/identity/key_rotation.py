@@ -1,8 +1,8 @@
 """Rotates this node's WireGuard key, for `smeg-cli rotate-key`.
 
-The node generates a key (`planned`) and publishes a certificate request in an annex. An admin's daemon signs the
-certificate. When `own_certificate.py` finds it, the node saves it with both keys and restarts the mesh's actors from
-the disk, so a crash in between is harmless. During the overlap the node has one interface for each key.
+The node generates a key (`planned`) and gossips a certificate request in an annex, a signed document beside its record.
+An admin's daemon signs the certificate. When `own_certificate.py` finds it, the node saves it with both keys and
+restarts the mesh's actors from the disk, so a crash is harmless. During the overlap each key has its own interface.
 
 If the old key (`former`) was stolen, the user can end the overlap early, by a certificate that omits that key.
 """
@@ -14,7 +14,7 @@ from smeg.commands.members import ROTATE_KEY, Rotated, RotateKeyRequest
 from smeg.core import Message
 from smeg.documents.addresses import overlay_address
 from smeg.documents.exchange_proofs import prove_keys
-from smeg.documents.keys import new_secret, x25519_public
+from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
@@ -52,14 +52,15 @@ class KeyRotation(Behaviour):
         """Publish the annex that requests a certificate with the new key, or without the old key if the overlap was
         ended early. If neither is wanted, withdraw the annex."""
         stored = self._committer.stored
-        wanted = stored.planned
-        if wanted is None and self._is_overlap_cut_short():
-            wanted = PlannedKey(stored.wireguard, 0)
-        body = b""
-        if wanted is not None:
-            proof = prove_keys(stored.id, self._directory.own, wanted.secret, self._context.keys.curve)
-            body = KeyRequest(x25519_public(wanted.secret), proof, self._listen_port, wanted.overlap).body()
+        if stored.planned is not None:
+            body = self._request(stored.planned.secret, stored.planned.overlap)
+        else:
+            body = self._request(stored.wireguard, overlap=0) if self._is_overlap_cut_short() else b""
         self._publisher.annexes.set(LABEL, body)
+
+    def _request(self, secret: Secret, overlap: int) -> bytes:
+        proof = prove_keys(self._committer.stored.id, self._directory.own, secret, self._context.keys.curve)
+        return KeyRequest(x25519_public(secret), proof, self._listen_port, overlap).body()
 
     def _is_overlap_cut_short(self) -> bool:
         """Whether the user has ended the overlap early, but this node's certificate still lists the old key."""
@@ -74,6 +75,12 @@ class KeyRotation(Behaviour):
             return self._end_overlap()
         if stored.planned is not None:
             return Change(response={**self._response(stored.planned), "already": True, "changed": False})
+        self._check_can_rotate(stored)
+        planned = PlannedKey(new_secret(self._context.entropy), arguments.get("overlap", DAY))
+        return self._change_keys(replace(stored, planned=planned), self._response(planned))
+
+    def _check_can_rotate(self, stored: StoredMesh) -> None:
+        """Devices have this node's key in their config files. A "spare file" is that for a device's backup peer."""
         if own_devices := stored.statics:
             message = f"{len(own_devices)} devices without smeg-node connect to this node with its current key"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
@@ -84,12 +91,11 @@ class KeyRotation(Behaviour):
             hint = "remove them first: `smeg-cli device remove` on their peer, or `smeg-cli evict` on an admin"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():
-            time_left = self._time_left(stored.former)
+            seconds = stored.former.until - self._wall()
+            time_left = f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
             message = f"the key was replaced recently, and the old one stays valid for {time_left} more"
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)
-        planned = PlannedKey(new_secret(self._context.entropy), arguments.get("overlap", DAY))
-        return self._change_keys(replace(stored, planned=planned), self._response(planned))
 
     def _end_overlap(self) -> Change[Rotated]:
         stored, wall = self._committer.stored, self._wall()
@@ -105,8 +111,7 @@ class KeyRotation(Behaviour):
             "only_new": [],
             "changed": wall < former.until,
         }
-        changed = replace(stored, former=replace(former, until=min(former.until, wall)))
-        return self._change_keys(changed, response)
+        return self._change_keys(replace(stored, former=replace(former, until=min(former.until, wall))), response)
 
     def _change_keys(self, files: StoredMesh, response: Rotated | None = None) -> Change[Rotated]:
         def saved(now: float) -> list[Message]:
@@ -139,13 +144,9 @@ class KeyRotation(Behaviour):
             "former": str(self._publisher.address),
             "overlap": planned.overlap,
             "signer": self._signer_name(),
-            "only_new": old,
+            "only_new": old,  # Members of older releases cannot use both keys, and reach only the new address.
             "changed": True,
         }
-
-    def _time_left(self, former: PreviousKey) -> str:
-        seconds = former.until - self._wall()
-        return f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
 
     def switch_key(self, admission: tuple[bytes, ...], certified: CertifiedNode) -> Change[Rotated]:
         """Save the certificate for the new key together with both keys, then restart the actors of the mesh."""

@@ -11,15 +11,7 @@ from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.roster import Verdict
-from smeg.problems.members import (
-    CERTIFICATE_CHAIN_INVALID,
-    CERTIFICATE_EXPIRING,
-    EPHEMERAL_MEMBERSHIP_ENDED,
-    EVICTED,
-    KEYS_ALREADY_IN_USE,
-    MEMBERSHIP_EXPIRED,
-    MEMBERSHIP_QUARANTINED,
-)
+from smeg.problems import members as kinds
 from smeg.schedule import Schedule
 
 WARNING_PERIOD = 30 * DAY
@@ -27,21 +19,21 @@ WARNING_PERIOD = 30 * DAY
 CHECK_INTERVAL = 600.0
 _PROBLEMS = {
     Verdict.EXPIRED: (
-        MEMBERSHIP_EXPIRED,
+        kinds.MEMBERSHIP_EXPIRED,
         "this node's membership of {mesh} has expired: it had a time limit, or no other member saw this node for a "
         "year",
     ),
     Verdict.ORPHANED: (
-        CERTIFICATE_CHAIN_INVALID,
+        kinds.CERTIFICATE_CHAIN_INVALID,
         "this node is no longer in {mesh}: its token had expired, or the member that admitted it, or one with the same "
         "token, was evicted",
     ),
     Verdict.KEY_CONFLICT: (
-        KEYS_ALREADY_IN_USE,
+        kinds.KEYS_ALREADY_IN_USE,
         "another member of {mesh} has proven that it holds the keys of this node",
     ),
     Verdict.QUARANTINED: (
-        MEMBERSHIP_QUARANTINED,
+        kinds.MEMBERSHIP_QUARANTINED,
         "the token that this node joined {mesh} with was used too often, so all nodes that used it are quarantined "
         "until an admin acts",
     ),
@@ -49,11 +41,10 @@ _PROBLEMS = {
 
 
 def problem_of(verdict: Verdict, mesh: str) -> Problem | None:
-    """The problem to show for this node's membership status (`verdict`). None for a member, and for a removed node."""
-    texts = _PROBLEMS.get(verdict)
-    if texts is None:
+    """The problem to show for this node's membership status (`verdict`). None unless it is in `_PROBLEMS`."""
+    if verdict not in _PROBLEMS:
         return None
-    kind, message = texts
+    kind, message = _PROBLEMS[verdict]
     return kind.problem(message.format(mesh=mesh), mesh=mesh)
 
 
@@ -65,13 +56,13 @@ def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, ou
     """Times are in Unix seconds. `outdated` are the names of members that run release 0.1 or 1.1."""
     end = _expiry_text(expires, wall)
     if time_limited:
-        return CERTIFICATE_EXPIRING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)
+        return kinds.CERTIFICATE_EXPIRING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)
     message = f"no admin of {mesh} has renewed the certificate of this node, which {end}"
     if not outdated:
-        return CERTIFICATE_EXPIRING.problem(f"{message}; it stays a member, but nobody can join", mesh=mesh)
+        return kinds.CERTIFICATE_EXPIRING.problem(f"{message}; it stays a member, but nobody can join", mesh=mesh)
     names = ", ".join(sorted(outdated)[:5]) + (f" and {len(outdated) - 5} more" if len(outdated) > 5 else "")
     message += f"; it stays a member, except for the older versions on {names}"
-    return CERTIFICATE_EXPIRING.problem(message, "outdated", names=names, mesh=mesh)
+    return kinds.CERTIFICATE_EXPIRING.problem(message, "outdated", names=names, mesh=mesh)
 
 
 class MembershipAlarms(Behaviour):
@@ -96,19 +87,20 @@ class MembershipAlarms(Behaviour):
         return self._verdict in (Verdict.REMOVED, Verdict.ENDED)
 
     def check_member(self) -> None:
-        """Raise `LocalError` if this node is no longer a full member. It has to leave before it can use a new token."""
+        """Raise `LocalError` if this node has lost its membership but still runs the mesh, which it has to leave before
+        it can use a new token. A `removed` node needs no check, because it stops the mesh."""
         if (problem := problem_of(self._verdict, self._name)) is not None:
             hint = f"run `smeg-cli leave-mesh {self._name}`, then join again with the new token"
             raise LocalError(problem.code, problem.message, hint)
 
     def why_removed(self) -> Problem | None:
-        """Why this node was removed. None if it has left voluntarily."""
+        """Call this only if `removed` is true. None if the node has left voluntarily (`has_left`)."""
         if self.has_left:
             return None
         if self._verdict is Verdict.ENDED:
             message = f"this node was an ephemeral member of {self._name}, and was offline for too long"
-            return EPHEMERAL_MEMBERSHIP_ENDED.problem(message)
-        return EVICTED.problem(f"an admin evicted this node from {self._name}")
+            return kinds.EPHEMERAL_MEMBERSHIP_ENDED.problem(message)
+        return kinds.EVICTED.problem(f"an admin evicted this node from {self._name}")
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Warn the user while the certificate is about to expire."""
@@ -130,12 +122,9 @@ class MembershipAlarms(Behaviour):
         last = max((admin.grant.expires for admin in self._context.directory.admins), default=None)
         if last is None or last - wall >= WARNING_PERIOD:
             return None
-        end = _expiry_text(last, wall)
-        message = (
-            f"the certificate of the last admin of {self._name} {end}; after that, members stay connected, but nobody "
-            "can join"
-        )
-        return CERTIFICATE_EXPIRING.problem(message, "last_admin")
+        expiry = f"the certificate of the last admin of {self._name} {_expiry_text(last, wall)}"
+        message = f"{expiry}; after that, members stay connected, but nobody can join"
+        return kinds.CERTIFICATE_EXPIRING.problem(message, "last_admin")
 
     def problems(self) -> list[Problem]:
         return [each for each in (problem_of(self._verdict, self._name), self._warning) if each is not None]

@@ -1,5 +1,5 @@
-"""Adopts a renewed certificate for this node as soon as an admin offers one in an annex
-(`smeg/local/admin/certificate_renewal.py`).
+"""Adopts a renewed certificate for this node as soon as an admin offers one in an annex, a signed document that the
+admin gossips beside its node record (`smeg/local/admin/certificate_renewal.py`).
 
 The certificate is saved and published together with a new node record that refers to it. If it certifies a new
 WireGuard key (`StoredMesh.planned`), `key_rotation.py` takes over.
@@ -56,22 +56,21 @@ class OwnCertificate(Behaviour):
         if not self._has_to_wait(schedule.now) and schedule.is_due(self._check_at):
             self._check_at = None
             if (offer := self._newest_offer()) is not None:
-                self._committer.commit(replace(self._adopt(offer), on_failed=self._roll_back))
+                self._committer.commit(replace(self._start_using(offer), on_failed=self._roll_back))
         return []
 
     def _has_to_wait(self, now: float) -> bool:
         """Whether to postpone adopting. A new key restarts the mesh's actors, and would interrupt pending commands."""
-        context = self._context
         if self._committer.stored.planned is None:
             return self._committer.is_writing_files
-        return bool(context.waiting_requests) or context.has_pending_change(now)
+        return bool(self._context.waiting_requests) or self._context.has_pending_change(now)
 
-    def _adopt(self, offer: _Offer) -> Change[Any]:
+    def _start_using(self, offer: _Offer) -> Change[Any]:
+        """Switch this node's record to the new certificate at once. Returns the change that saves both."""
         if offer.certified.wireguard != self._publisher.certified.wireguard:
             return self._key_rotation.switch_key(offer.admission, offer.certified)
         self._publisher.writer.certified = offer.certified
-        # The new certificate may allow another role.
-        self._role.update_record()
+        self._role.update_record()  # The new certificate may allow another role.
         return Change(
             files=replace(self._committer.stored, admission=offer.admission),
             documents=(*offer.admission, self._publisher.sign_record()),
@@ -79,9 +78,10 @@ class OwnCertificate(Behaviour):
         )
 
     def _on_adopted(self, now: float) -> list[Message]:
-        stored, credential = self._committer.stored, self._publisher.certified.credential
+        """Tell the other actors about the new certificate, under which this node now admits joining nodes."""
+        stored, certificate_hash = self._committer.stored, self._publisher.certified.credential
         self._key_rotation.publish_request()
-        return [m.MayAdmit(stored.id, credential), m.OwnCertificates(stored.id, stored.admission)]
+        return [m.MayAdmit(stored.id, certificate_hash), m.OwnCertificates(stored.id, stored.admission)]
 
     def _roll_back(self, problem: Problem, now: float) -> list[Message]:
         """Roll back to the old certificate because the new one could not be saved, and retry later."""
@@ -92,21 +92,19 @@ class OwnCertificate(Behaviour):
 
     def _newest_offer(self) -> _Offer | None:
         """The newest offer that is newer than this node's certificate, and certifies keys that this node has."""
-        offers = list(self._offers())
-        if not offers:
-            return None
-        stored, current = self._committer.stored, self._publisher.certified
-        own = (each for each in map(self._verifier.read, stored.admission) if isinstance(each, NodeCertificate))
-        last_renewed = max((renewed_at(each) for each in own if each.key == current.node), default=0)
-        planned = x25519_public(stored.planned.secret) if stored.planned is not None else None
-        usable = (
-            offer
-            for offer in offers
-            if offer.renewed_at > last_renewed
-            and (offer.certified.node, offer.certified.curve) == (current.node, current.curve)
-            and offer.certified.wireguard in (current.wireguard, planned)
-        )
-        return max(usable, key=lambda offer: (offer.renewed_at, offer.admission[-1]), default=None)
+        usable = (each for each in self._offers() if self._has_own_keys(each.certified))
+        newest = max(usable, key=lambda offer: (offer.renewed_at, offer.admission[-1]), default=None)
+        return newest if newest is not None and newest.renewed_at > self._last_renewed_at() else None
+
+    def _has_own_keys(self, offered: CertifiedNode) -> bool:
+        current, planned = self._publisher.certified, self._committer.stored.planned
+        wireguard_keys = (current.wireguard, x25519_public(planned.secret) if planned is not None else None)
+        return (offered.node, offered.curve) == (current.node, current.curve) and offered.wireguard in wireguard_keys
+
+    def _last_renewed_at(self) -> int:
+        saved = map(self._verifier.read, self._committer.stored.admission)
+        certificates = (each for each in saved if isinstance(each, NodeCertificate))
+        return max((renewed_at(each) for each in certificates if each.key == self._publisher.certified.node), default=0)
 
     def _offers(self) -> Iterator[_Offer]:
         """The valid certificates for this node's key that current admins offer."""

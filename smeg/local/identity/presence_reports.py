@@ -11,15 +11,9 @@ from collections.abc import Mapping
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents import presence_reports
 from smeg.documents.keys import NodeKey
-from smeg.documents.presence_reports import (
-    DAY,
-    KEY_PREFIX_BYTES,
-    MAX_ONLINE_ENTRIES,
-    MAX_REPORT_ENTRIES,
-    PresenceReport,
-    read_presence_report,
-)
+from smeg.documents.presence_reports import DAY, KEY_PREFIX_BYTES, PresenceReport, read_presence_report
 from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.presence import MONTH
 from smeg.schedule import Schedule
@@ -32,8 +26,6 @@ the same time."""
 
 
 class PresenceReporter(Behaviour):
-    """A background task that renews the report. All days are counted from 1970."""
-
     def __init__(self, context: MeshContext) -> None:
         self._own = context.directory.own
         self._directory = context.directory
@@ -61,8 +53,7 @@ class PresenceReporter(Behaviour):
         writer = self._publisher.writer
         self._admission_day = writer.certified.serial // DAY
         today = self._wall() // DAY
-        before = writer.record
-        report = read_presence_report(before.presence_report) if before is not None else None
+        report = read_presence_report(writer.record.presence_report) if writer.record is not None else None
         if report is None:
             # Older versions write no report, so assume that the node has been present since it joined.
             self._up_since = self._admission_day
@@ -79,23 +70,27 @@ class PresenceReporter(Behaviour):
         return []
 
     def _renew_if_old(self, now: float) -> None:
-        writer = self._publisher.writer
-        last, today = read_presence_report(writer.wanted.presence_report), self._today()
-        if today is None or (last is not None and abs(today - last.day) < MONTH and not self._needs_recheck):
+        last, today = read_presence_report(self._publisher.writer.wanted.presence_report), self._today()
+        if today is None:
             return
-        self._needs_recheck = not self._needs_recheck  # Each new report is rechecked once.
         if self._needs_recheck:
-            self._check_at = now + STARTUP_GRACE
+            self._needs_recheck = False
+            self._write_report(last, today)
+        elif last is None or abs(today - last.day) >= MONTH:
+            self._needs_recheck, self._check_at = True, now + STARTUP_GRACE
             self._previously_seen = last.seen if last is not None else {}
+            self._write_report(last, today)
+
+    def _write_report(self, last: PresenceReport | None, today: int) -> None:
         if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:
             self._up_since = today
         self._clock_was_wrong = False
         report = PresenceReport(today, min(self._up_since, today), self._last_seen_days(today))
-        writer.set_presence_report(report.packed())
+        self._publisher.writer.set_presence_report(report.packed())
 
     def _today(self) -> int | None:
         """The date in days since 1970. If this host's clock is certainly behind, it is the second latest date in the
-        members' reports. None if that date is too early, too."""
+        members' reports, so that one fast clock does not count. None if that date is too early, too."""
         today = self._wall() // DAY
         if today >= self._admission_day:
             return today
@@ -103,18 +98,19 @@ class PresenceReporter(Behaviour):
         return days[0] if days and days[0] >= self._admission_day else None
 
     def _last_seen_days(self, today: int) -> dict[bytes, int]:
-        """By key prefix, the day on which each of this node's successors in key order was last seen."""
-        members = self._directory.members.ranks.keys
-        own = bisect_left(members, self._own)
+        """By key prefix, the day on which each of this node's successors in key order was last seen. If no limit cuts
+        the list short, this node itself comes last, which tells readers that the list covers all members."""
+        sorted_keys = self._directory.members.ranks.keys
+        own = bisect_left(sorted_keys, self._own)
         seen_days: dict[bytes, int] = {}
         up_count = 0
-        for key in (*members[own:], *members[:own]):
+        for key in (*sorted_keys[own:], *sorted_keys[:own]):
             day = self._last_seen(key, today) if key != self._own else None
             if day is not None:
                 seen_days[key[:KEY_PREFIX_BYTES]] = day
             if day == today:
                 up_count += 1
-            if up_count == MAX_ONLINE_ENTRIES or len(seen_days) == MAX_REPORT_ENTRIES:
+            if up_count == presence_reports.MAX_ONLINE_ENTRIES or len(seen_days) == presence_reports.MAX_REPORT_ENTRIES:
                 return seen_days
         return {**seen_days, self._own[:KEY_PREFIX_BYTES]: today}
 
@@ -124,12 +120,13 @@ class PresenceReporter(Behaviour):
             return today
         report = read_presence_report(self._directory.members[node].record.presence_report)
         # Trust the member's own report for a month, because other nodes may not have checked during that time.
-        own_day = report.day if report is not None and 0 <= today - report.day < MONTH else 0
+        days = [report.day] if report is not None and 0 <= today - report.day < MONTH else []
         prefix = node[:KEY_PREFIX_BYTES]
         if prefix in self._previously_seen:
-            return max(own_day, self._previously_seen[prefix])
+            return max([*days, self._previously_seen[prefix]])
         # This node has not listed the member before, but others may have seen it.
-        return max([own_day, *(each.seen.get(prefix, 0) for each in self._reports())]) or None
+        days += [each.seen[prefix] for each in self._reports() if prefix in each.seen]
+        return max((day for day in days if day > 0), default=None)
 
     def _reports(self) -> list[PresenceReport]:
         reports = (read_presence_report(member.record.presence_report) for member in self._directory.members.values())

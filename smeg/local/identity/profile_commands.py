@@ -8,20 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import reduce
+from typing import Any
 
 from smeg import messages as m
-from smeg.commands.profile import (
-    DELETE_SERVICE,
-    PUT_ALIAS,
-    PUT_DESCRIPTION,
-    SET_SERVICE,
-    AliasRequest,
-    ChangedAlias,
-    ChangedProfile,
-    DeleteServiceRequest,
-    DescriptionRequest,
-    SetServiceRequest,
-)
+from smeg.commands import profile as commands
+from smeg.commands.profile import ChangedAlias, ChangedProfile
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
@@ -61,8 +52,7 @@ class OwnProfile(Behaviour):
         try:
             return self._with_configured(self._context.committer.stored.profile)
         except ValueError:
-            # `act` reports this.
-            return self._context.committer.stored.profile
+            return self._context.committer.stored.profile  # `act` reports the error.
 
     def _with_configured(self, profile: NodeProfile) -> NodeProfile:
         """Raises `ValueError` if the result exceeds the limits of a profile."""
@@ -85,56 +75,60 @@ class OwnProfile(Behaviour):
 
     def _apply_configuration(self) -> Problem | None:
         """Put as much of the configuration into the next record as possible. Returns why something is missing."""
-        context, alias = self._context, self._settings.alias
-        failure = None
-        if alias != self._checked_alias:
-            try:
-                self._checked_alias = ""
-                if alias:
-                    _check_alias_is_free(context, alias)
-                self._checked_alias = alias
-            except LocalError as error:
-                failure = error.problem
-        try:
-            profile = self._with_configured(context.committer.stored.profile)
-            if profile != context.publisher.writer.wanted.profile:
-                context.publisher.writer.set_profile(profile)
-        except ValueError as error:
-            failure = MEMBER_RECORD_FULL.problem(str(error))
-        except LocalError as error:
-            failure = error.problem
-        if failure is None:
+        alias_problem = self._check_configured_alias()
+        problem = self._publish_configured() or alias_problem
+        if problem is None:
             return None
-        mesh = context.directory.mesh_name
-        message = f"the configured alias or services are not in force in {mesh}: {failure.message}"
-        return replace(failure, message=message)
+        mesh = self._context.directory.mesh_name
+        message = f"the configured alias or services are not in force in {mesh}: {problem.message}"
+        return replace(problem, message=message)
+
+    def _check_configured_alias(self) -> Problem | None:
+        alias = self._settings.alias
+        try:
+            if alias and alias != self._checked_alias:
+                _check_alias_is_free(self._context, alias)
+        except LocalError as error:
+            self._checked_alias = ""
+            return error.problem
+        self._checked_alias = alias
+        return None
+
+    def _publish_configured(self) -> Problem | None:
+        try:
+            profile = self._with_configured(self._context.committer.stored.profile)
+            if profile != self._context.publisher.writer.wanted.profile:
+                self._context.publisher.writer.set_profile(profile)
+        except ValueError as error:
+            return MEMBER_RECORD_FULL.problem(str(error))
+        except LocalError as error:
+            return error.problem
+        return None
 
     def problems(self) -> list[Problem]:
         return [] if self._problem is None else [self._problem]
 
-    @method_handles(PUT_ALIAS)
-    def put_alias(self, arguments: AliasRequest) -> Change[ChangedAlias]:
+    @method_handles(commands.PUT_ALIAS)
+    def put_alias(self, arguments: commands.AliasRequest) -> Change[ChangedAlias]:
         before = self._context.committer.stored.profile.alias
-        change = self._change_alias(label_or_text(arguments["alias"]))
+        change: Change[Any] = self._change_alias(label_or_text(arguments["alias"]))
         assert change.response is not None
-        response: ChangedAlias = {**change.response, "replaced": before if change.response["changed"] else ""}
-        return Change(files=change.files, documents=change.documents, response=response, on_failed=change.on_failed)
+        return replace(change, response={**change.response, "replaced": before if change.response["changed"] else ""})
 
     def _change_alias(self, alias: str) -> Change[ChangedProfile]:
         if not self._settings.alias:
-            return self._change(PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
+            return self._change(commands.PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
         if alias != self._settings.alias or alias != self._checked_alias:
             raise set_in_configuration_error("alias", "the alias of this node")
-        return self._change(PUT_ALIAS.name, lambda profile: profile)
+        return self._change(commands.PUT_ALIAS.name, lambda profile: profile)
 
-    @method_handles(PUT_DESCRIPTION)
-    def put_description(self, arguments: DescriptionRequest) -> Change[ChangedProfile]:
-        # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
+    @method_handles(commands.PUT_DESCRIPTION)
+    def put_description(self, arguments: commands.DescriptionRequest) -> Change[ChangedProfile]:
         text = single_spaced(arguments["description"])
-        return self._change(PUT_DESCRIPTION.name, lambda profile: replace(profile, description=text))
+        return self._change(commands.PUT_DESCRIPTION.name, lambda profile: replace(profile, description=text))
 
-    @method_handles(SET_SERVICE)
-    def set_service(self, arguments: SetServiceRequest) -> Change[ChangedProfile]:
+    @method_handles(commands.SET_SERVICE)
+    def set_service(self, arguments: commands.SetServiceRequest) -> Change[ChangedProfile]:
         def edit(profile: NodeProfile) -> NodeProfile:
             service = read_service(arguments["service"])
             if service in self._settings.services:
@@ -142,13 +136,13 @@ class OwnProfile(Behaviour):
             self._check_not_configured(service.name, service.protocol)
             return profile.with_service(service)
 
-        return self._change(SET_SERVICE.name, edit)
+        return self._change(commands.SET_SERVICE.name, edit)
 
-    @method_handles(DELETE_SERVICE)
-    def delete_service(self, arguments: DeleteServiceRequest) -> Change[ChangedProfile]:
+    @method_handles(commands.DELETE_SERVICE)
+    def delete_service(self, arguments: commands.DeleteServiceRequest) -> Change[ChangedProfile]:
         name, protocol = arguments["name"], arguments.get("protocol")
         self._check_not_configured(name.lower(), protocol)
-        return self._change(DELETE_SERVICE.name, lambda profile: _without_service(profile, name, protocol))
+        return self._change(commands.DELETE_SERVICE.name, lambda profile: _without_service(profile, name, protocol))
 
     def _check_not_configured(self, name: str, protocol: str | None) -> None:
         if any(each.name == name and protocol in (None, each.protocol) for each in self._settings.services):
@@ -184,9 +178,8 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
     own = directory.members.get(directory.own)
     for member in directory.members.values():
         name = member.record.name
-        if member.key == directory.own or alias not in (member.record.profile.alias, name):
-            continue
-        if may_share_alias(context.publisher.certified, member.certified):
+        has_alias = member.key != directory.own and alias in (member.record.profile.alias, name)
+        if not has_alias or may_share_alias(context.publisher.certified, member.certified):
             continue
         kind = "alias" if alias == member.record.profile.alias else "name"
         node, dead = node_id(member.key)[:12], directory.is_pruned(member.key)

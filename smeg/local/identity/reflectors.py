@@ -3,7 +3,7 @@
 
 They are taken from the members that this node's failure detector monitors. A duplicate monitors the same members, so
 they are connected to both daemons. There may be no such member, as for the only peer of a mesh. So the duplicate is
-also dialled directly, at the endpoints in a *foreign* record: a record of this node that this daemon did not write.
+also dialled directly, at the endpoints in a *foreign* record: a signed node record that this daemon did not write.
 """
 
 from __future__ import annotations
@@ -30,39 +30,41 @@ class ReflectorChoice(Behaviour):
         self._monitored: tuple[NodeKey, ...] = ()
         self._reflectors: list[Contact] | None = None
         """Cached, because a peer may monitor thousands of members. None after a change."""
-        self._foreign_hash = b""
+        self._foreign_hash: bytes | None = None
         self._foreign_endpoints: tuple[Endpoint, ...] = ()
-        self._foreign_until: float | None = None
+        self._dial_until = 0.0
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.MonitoredMembers | m.MembersChanged):
+        if isinstance(message, m.MonitoredMembers):
+            self._monitored, self._reflectors = message.members, None
+        elif isinstance(message, m.MembersChanged):
             self._reflectors = None
-        match message:
-            case m.MonitoredMembers():
-                self._monitored = message.members
-            case m.MembersChanged() if (own := message.members.get(self._context.directory.own)) is not None:
-                if own.record.hash != self._foreign_hash and self._is_foreign(own):
-                    self._foreign_hash = own.record.hash
-                    self._foreign_endpoints = own.record.gossip if own.role is Role.PEER else ()
-                    self._foreign_until = now + DIAL_DIRECTLY_FOR if self._foreign_endpoints else None
+            own = message.members.get(self._context.directory.own)
+            if own is not None and self._is_new_foreign_record(own):
+                self._foreign_hash = own.record.hash
+                self._foreign_endpoints = own.record.gossip if own.role is Role.PEER else ()
+                self._dial_until = now + DIAL_DIRECTLY_FOR
 
-    def _is_foreign(self, own: Member) -> bool:
-        """Whether another daemon may have signed this record. The first one counts, because the disk may be a copy."""
-        if not self._context.lifecycle.is_member:
-            return not self._foreign_hash
+    def _is_new_foreign_record(self, own: Member) -> bool:
+        is_starting = not self._context.lifecycle.is_member
+        if is_starting:
+            # The disk may be a clone, so the first record, which was read from it, counts as foreign.
+            return self._foreign_hash is None
         written = self._context.publisher.record
-        return own.record.counter >= written.counter and own.record.hash != written.hash
+        return own.record.counter >= written.counter and own.record.hash not in (written.hash, self._foreign_hash)
 
     def act(self, schedule: Schedule) -> list[Message]:
-        stored = self._context.committer.stored
-        if schedule.is_due(self._foreign_until):
-            self._foreign_endpoints, self._foreign_until = (), None
-        if stored.stale:
+        stored, publisher = self._context.committer.stored, self._context.publisher
+        if self._foreign_endpoints and schedule.is_due(self._dial_until):
+            self._foreign_endpoints = ()
+        if stored.stale:  # Just after a restore from a backup, the restore time (`restored`) is not final yet.
             return []
         if self._reflectors is None:
             self._reflectors = self._choose()
-        contacts = (*self._reflectors, *self._direct_contact())
-        return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, self._context.publisher.record.counter)]
+        contacts = tuple(self._reflectors)
+        if direct := tuple(each for each in self._foreign_endpoints if each not in publisher.writer.wanted.gossip):
+            contacts += (Contact(publisher.certified.curve, direct),)
+        return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, publisher.record.counter)]
 
     def _choose(self) -> list[Contact]:
         """Pick the reflectors. Peers come first, because a paused daemon can still dial them."""
@@ -74,8 +76,3 @@ class ReflectorChoice(Behaviour):
             Contact(member.certified.curve, member.record.gossip if member.role is Role.PEER else ())
             for member in eligible[:MAX_REFLECTORS]
         ]
-
-    def _direct_contact(self) -> list[Contact]:
-        publisher = self._context.publisher
-        endpoints = tuple(each for each in self._foreign_endpoints if each not in publisher.writer.wanted.gossip)
-        return [Contact(publisher.certified.curve, endpoints)] if endpoints else []
