@@ -58,12 +58,11 @@ def decode_request(data: bytes) -> Command:
 
 def encode_reply(answer: Mapping[str, Any] | Problem) -> bytes:
     """Raises `LocalError`: `bad-reply` if JSON cannot express it, `reply-too-big` beyond `MAX_REPLY`."""
-    match answer:
-        case Problem(code, message, hint):
-            error = {"code": code, "message": message, "hint": hint}
-            data = _dumps({"version": VERSION, "ok": False, "error": error}, "bad-reply")
-        case result:
-            data = _dumps({"version": VERSION, "ok": True, "result": dict(result)}, "bad-reply")
+    if isinstance(answer, Problem):
+        error = {"code": answer.code, "message": answer.message, "hint": answer.hint}
+        data = _dumps({"version": VERSION, "ok": False, "error": error}, "bad-reply")
+    else:
+        data = _dumps({"version": VERSION, "ok": True, "result": dict(answer)}, "bad-reply")
     if len(data) > MAX_REPLY:
         raise LocalError("reply-too-big", f"an answer of {len(data)} bytes; at most {MAX_REPLY} are sent")
     return data

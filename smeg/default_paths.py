@@ -7,7 +7,6 @@ from pathlib import Path
 
 from smeg.errors import LocalError
 
-_CONTROL_SOCKET = "control.sock"
 _CONFIG = "node.yaml"
 
 
@@ -42,7 +41,7 @@ def config_files(root: bool, environ: Mapping[str, str]) -> tuple[Path, ...]:
 
 
 def control_socket(runtime_dir: Path) -> Path:
-    return runtime_dir / _CONTROL_SOCKET
+    return runtime_dir / "control.sock"
 
 
 def _xdg_folder(environ: Mapping[str, str], variable: str, below_home: str) -> Path | None:

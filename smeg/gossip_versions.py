@@ -4,20 +4,20 @@ Each node publishes its version in its member record, as `protocol` (1 if absent
 still have the newer version. Code tests `member.record.protocol < Since.TCP`, and never compares with a bare number.
 `docs/guides/upgrade.md` says what users notice of older members.
 
-Some code serves older members without testing their version:
+"Documents" are the signed entries of the membership CRDT. Some code serves older members without testing their version:
 
 | For | What is done | Where |
 |---|---|---|
 | release 0.1 | An eviction is also signed in the old format. | `smeg/local/admin/evicting.py` |
 | release 0.1 | New documents of admins use the document type REMOVE. | `smeg/documents/removes.py` |
-| releases 0.1, 1.1 | A record may lack a report of presence. | `smeg/membership/presence.py` |
+| releases 0.1, 1.1 | A record need not say which members its node sees. | `smeg/membership/presence.py` |
 | release 1.1 | A reachability test that timed out too early is ignored. | `smeg/local/connectivity/dial_backs.py` |
-| release 1.2 | The winning setting is re-signed with the highest version. | `smeg/local/admin/setting_copies.py` |
-| release 1.2 | Merged tags are signed again. | `smeg/model/settings/tags.py` |
+| release 1.2 | A merged setting is re-signed with the top version number. | `smeg/local/admin/setting_copies.py` |
+| release 1.2 | Concurrent changes of tags are re-signed once merged. | `smeg/model/settings/tags.py` |
 | release 1.2 | The version vector of a setting is inferred. | `smeg/model/settings/setting_versions.py` |
 | release 1.2 | An exit node answers DNS queries to any address. | `smeg/host/packet_path.py` |
 | release 1.2 | An exit node's probe accepts answers from its DNS server. | `smeg/edges/underlay/exit_probe.py` |
-| release 1.3 | The eviction of a device is also published in an annex. | `smeg/local/admin/evicting_devices.py` |
+| release 1.3 | A device's eviction is published in a second document. | `smeg/local/admin/evicting_devices.py` |
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ class Since:
     """Older members are not asked to test this node's reachability: `smeg/local/connectivity/reachability.py`."""
     ROLES_AND_OBSERVERS: Final = 2
     """While a member is older, the roles in the certificates (peer or client) apply to everybody
-    (`smeg/model/membership/members.py`), and all observers of a member get its heartbeats (`has_v0_1_member` in
-    `smeg/liveness/`)."""
+    (`smeg/model/membership/members.py`), and each node sends heartbeats to all members that monitor it, its "observers"
+    (`has_v0_1_member` in `smeg/liveness/`)."""
     TCP: Final = 3
     """Older members are sent no packets of WireGuard over TCP: `smeg/paths/agreements/tcp_fallback.py`."""
     EVICTION_ANSWERS: Final = 4
@@ -64,7 +64,7 @@ class Since:
     """Tunnels with older members have no preshared key: `smeg/paths/agreements/preshared_keys.py`."""
     NEW_KEYS: Final = 5
     """Older admins cannot sign for a new WireGuard key, and older members do not reach the address of the former key.
-    `smeg/local/identity/key_rotation.py` says so."""
+    `smeg/local/identity/key_rotation.py` warns of that."""
 
     # Release 1.2 speaks version 6.
 
@@ -77,7 +77,7 @@ class Since:
     IPV4: Final = 6
     """Older members have no IPv4 address, and no part in address conflicts: `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
-    """A dial-back to an older member includes no ping through the mesh: `smeg/local/connectivity/dial_backs.py`."""
+    """Reachability tests with older members have no ping through the mesh: `smeg/local/connectivity/dial_backs.py`."""
 
     # Release 1.3 speaks version 7.
 
@@ -87,8 +87,8 @@ class Since:
     """While a member with IPv4 is older, the lower key keeps a contested address, instead of the earlier holder:
     `smeg/model/addressing/seniority.py`, `smeg/routing/claims.py`."""
     FORGETTING: Final = 7
-    """Older members keep the members that an admin has forgotten. `smeg/local/admin/forgetting.py` says so, and the
-    forgotten stay in the lists on which liveness agrees: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""
+    """Admins can remove dead members with `forget`. Older members keep them (`smeg/local/admin/forgetting.py`), so the
+    failure detector still counts them in its digests: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""
     DEVICE_NUMBERS: Final = 7
     """Older members know neither the IPv4 addresses nor the tags of devices. A device's peer translates its packets to
     them: all of `smeg/routing/legacy_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
@@ -100,15 +100,15 @@ class Since:
     DEVICE_STATUS: Final = 7
     """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
     EPHEMERAL: Final = 7
-    """Older members are not asked for `PRUNED_EPHEMERALS` (`smeg/liveness/hiding.py`). While a member is older, nobody
-    drops the documents of ephemeral members: `smeg/membership/garbage_collection.py`,
-    `smeg/membership/gc_driver.py`."""
+    """Ephemeral members vanish once they stay offline. Older members are not asked for how long one has been pruned
+    (`smeg/liveness/hiding.py`). While a member is older, nobody drops the documents of ephemeral members:
+    `smeg/membership/garbage_collection.py`, `smeg/membership/gc_driver.py`."""
 
     # Release 1.4 speaks version 8.
 
     RETIRED_TOKENS: Final = 8
-    """While a member is older, admins retire no tokens, and nobody drops the documents of retired ones, because that
-    member would send them back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/document_store.py`."""
+    """Admins garbage-collect ("retire") expired invitation tokens, but not while a member is older, because it would
+    send their documents back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/document_store.py`."""
     TUNNEL_TESTS: Final = 8
     """Older members are not asked why their tunnel is silent, and cannot be asked to reset a peer whose clock went
     back: `smeg/interface/diagnoser.py`. They are not told that their sequence numbers are stale, either:
@@ -116,14 +116,14 @@ class Since:
     UNDIALLABLE_PEERS: Final = 8
     """Older peers cannot repair a tunnel on request, so they count as diallable: `smeg/documents/records.py`."""
     DUPLICATE_CHECK: Final = 8
-    """Older members are not asked to forward the hellos that detect a duplicate identity:
-    `smeg/local/identity/reflectors.py`. An older duplicate is detected only by its documents:
-    `smeg/local/publisher.py`."""
+    """Members forward challenges between two daemons with the same keys, so that these detect each other. Older members
+    are not asked to: `smeg/local/identity/reflectors.py`. An older duplicate is detected only by the documents that it
+    signs: `smeg/local/publisher.py`."""
     DNS_RECORDS: Final = 8
     """Older members replicate the admins' DNS records, but do not serve them: `smeg/answers/names/dns_records.py`."""
 
     # Release 1.5 speaks version 9.
 
     SPLIT_DNS_SERVERS: Final = 9
-    """Older members ask only the first server of a split DNS domain, at port 53, and ignore the site of a server that
-    is a member. `smeg/names/record_warnings.py` says so."""
+    """Older members ask only the first server of a split DNS domain, at port 53, and ignore which subnet's location
+    is set for a server that is a member. `smeg/names/record_warnings.py` warns of that."""

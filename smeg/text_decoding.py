@@ -48,7 +48,6 @@ def short_line(text: str, max_characters: int) -> str:
 
 
 def character_name(character: str) -> str:
-    """The name and the code point of a character."""
     common_names = {"\t": "a tab", "\n": "a line break", "\r": "a line break", "\xa0": "a no-break space"}
     description = common_names.get(character) or f"the character {name(character, 'without a name').lower()}"
     return f"{description} (U+{ord(character):04X})"

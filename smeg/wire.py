@@ -19,7 +19,8 @@ _LENGTH = struct.Struct(">H")
 
 @unique
 class PayloadKind(bytes, Enum):
-    """The first byte of a payload. "Documents" are the signed entries of the membership CRDT."""
+    """The first byte of a payload. "Documents" are the signed entries of the membership CRDT. Among them are annexes,
+    the named documents that a node publishes beside its member record."""
 
     DOCUMENTS = b"D"
     """Signed documents, each after the certificates of its issuers."""

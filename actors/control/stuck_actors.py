@@ -67,7 +67,7 @@ class StuckActors:
         self._check_at = schedule.now + CHECK_SECONDS
         before, self._progress = self._progress, {}
         for slot, address in actors.items():
-            if (current := address.work) is not None:
+            if (current := address.current_message) is not None:
                 key = slot, address.actor_id, current.number
                 if key in before:
                     before[key].update(current)

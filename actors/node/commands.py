@@ -154,12 +154,13 @@ HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOV
 @handles(names.ACCEPT_DOMAIN)
 def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
-    return context.reloading.accept(context.request.request_id, parse_domain(arguments["domain"]), mesh, context.now)
+    domain = parse_domain(arguments["domain"])
+    return context.reloading.accept_domain(context.request.request_id, domain, mesh, context.now)
 
 
 @handles(names.DECLINE_DOMAIN)
 def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
-    return context.reloading.decline(context.request.request_id, parse_domain(arguments["domain"]), context.now)
+    return context.reloading.decline_domain(context.request.request_id, parse_domain(arguments["domain"]), context.now)
 
 
 @handles(RELOAD)

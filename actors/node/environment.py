@@ -90,3 +90,7 @@ class ActorEnvironment(Struct, frozen=True):
     """The meshes that a configured token must not join again. None in the simulator."""
     check_exit_use: Callable[[], None] = lambda: None
     """Raises `LocalError` if this host cannot use an exit node, because another VPN carries its traffic."""
+
+    @property
+    def is_simulated(self) -> bool:
+        return self.for_config is None

@@ -1,11 +1,12 @@
 """Selects the optional actors that a configuration enables, at the start and for every reload.
 
-Rarely used actors are imported lazily. With dnspython and the port mapping clients, they would make every daemon a
-tenth larger and slower to start.
+A reload restarts an actor if a value in its `depends_on` has changed. Rarely used actors are imported lazily. With
+dnspython and the port mapping clients, they would make every daemon a tenth larger and slower to start.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from hashlib import blake2b
 from importlib import import_module
 from ipaddress import ip_address
@@ -41,29 +42,22 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
     actors = {}
     networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
     if config.exit_probe or networks:
-        # Without an interface, no packets come for these networks.
+        # The prober checks the networks behind this node. Without an interface, no packets come for them.
         probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
-        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), probed)
+        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), depends_on=probed)
     if config.port_mapping:
         from actors.port_mapping import PortMappingActor
 
         actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: PortMappingActor(runtime, _mapping_nonce(keys)))
     upstream = tuple((each.host, each.port) for each in config.dns_upstream if each.port)
     if config.dns_address:
-        from actors.dns.actor import DnsActor
-
-        # Without an interface, there is nothing to register with systemd-resolved, and names lead nowhere.
-        registers = config.dns_resolved and config.has_interfaces
-        checks = config.has_interfaces
-        dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream, checks)
-        path = config.state_dir / (short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE)
-        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, path, *dns), (*dns, path))
+        actors[ActorKind.DNS] = _dns_actor(runtime, config, upstream)
     if config.metrics_listen:
         from actors.metrics import MetricsActor
 
         (endpoint,) = config.metrics_listen
         metrics = (ip_address(endpoint.host), endpoint.port or 0)
-        actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
+        actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), depends_on=metrics)
     if config.hosts_file or (config.dns_address and config.dns_resolved and config.has_interfaces):
         actors[ActorKind.HOSTS] = _hosts_actor(runtime, config)
     if config.has_interfaces:
@@ -72,12 +66,27 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
     if config.has_interfaces and config.container_dns:
         from actors.dns.container_actor import ContainerDnsActor
 
-        zone = config.dns_zone
-        inputs = (zone, upstream, bool(config.dns_address), bool(config.hosts_file))
-        actors[ActorKind.CONTAINER_DNS] = OptionalActor(lambda _: ContainerDnsActor(runtime, zone, upstream), inputs)
-    dry_run = None if config.has_interfaces else DryRunRulesTable
-    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), dry_run))
+        make = partial(ContainerDnsActor, runtime, config.dns_zone, upstream)
+        # It caches the names that the DNS and hosts file actors report, and has to forget those of a stopped one.
+        depends_on = (config.dns_zone, upstream, bool(config.dns_address), bool(config.hosts_file))
+        actors[ActorKind.CONTAINER_DNS] = OptionalActor(lambda _: make(), depends_on)
+    table_type = None if config.has_interfaces else DryRunRulesTable
+    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table_type))
     return actors
+
+
+def _dns_actor(runtime: Runtime, config: Config, upstream: tuple[tuple[str, int], ...]) -> OptionalActor:
+    from actors.dns.actor import DnsActor
+
+    # This file remembers what each single-label ("short") name, such as `web`, resolves to.
+    file_name = short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE
+    # Without an interface, there is nothing to register with systemd-resolved, and no lookup to test.
+    make = partial(
+        DnsActor, runtime, short_names_path=config.state_dir / file_name, addresses=config.dns_address,
+        port=config.dns_port, zone=config.dns_zone, is_metered=config.metered, upstream=upstream,
+        resolved=config.dns_resolved and config.has_interfaces, checks_resolver=config.has_interfaces,
+    )  # fmt: skip
+    return OptionalActor(lambda _: make(), depends_on=tuple(make.keywords.values()))
 
 
 def _hosts_actor(runtime: Runtime, config: Config) -> OptionalActor:
@@ -88,13 +97,11 @@ def _hosts_actor(runtime: Runtime, config: Config) -> OptionalActor:
     from smeg.edges.dns.hosts_file import has_own_lines
 
     hosts = (config.state_dir / short_names_file.FILE, config.hosts_file or HOSTS_FILE, config.dns_zone, config.metered)
-
-    def make(keys: Keys) -> Actor:
-        return HostsActor(runtime, *hosts)
-
+    make = partial(HostsActor, runtime, *hosts)
     if config.hosts_file:
-        return OptionalActor(make, hosts)
-    return ResolvedFallbackActor(make, hosts, has_leftovers=resolved.is_running() and has_own_lines(HOSTS_FILE))
+        return OptionalActor(lambda _: make(), depends_on=hosts)
+    has_leftovers = resolved.is_running() and has_own_lines(HOSTS_FILE)
+    return ResolvedFallbackActor(lambda _: make(), depends_on=hosts, has_leftovers=has_leftovers)
 
 
 def _exit_dns_actor(runtime: Runtime, config: Config) -> OptionalActor:
@@ -111,7 +118,7 @@ def _exit_dns_actor(runtime: Runtime, config: Config) -> OptionalActor:
     if not is_exit:
         return ActorForDevices(make, settings, load_code=_load_exit_dns, check_interface=_check_dns_port)
     _load_exit_dns()
-    return OptionalActor(make, settings)
+    return OptionalActor(make, depends_on=settings)
 
 
 def _load_exit_dns() -> None:

@@ -44,6 +44,8 @@ _NOT_SET_UP = Problem(
 
 
 class ReloadHandler:
+    """Each change derives a new `Config` and goes through `_apply`. A host in the test simulator cannot change."""
+
     def __init__(
         self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems, meshes: Meshes
     ) -> None:
@@ -70,7 +72,7 @@ class ReloadHandler:
 
     def apply_override(self, request: m.Request, now: float) -> list[Message]:
         """Execute and save a runtime override. Raises `LocalError`, and then nothing has changed."""
-        if self._is_simulated:
+        if self._factory.environment.is_simulated:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
         handler = OVERRIDE_HANDLERS[find(request.command, request.arguments)]
@@ -86,30 +88,24 @@ class ReloadHandler:
             self._supervisor.retire(_HOST_ACTOR, now)
         return self._apply(change, environment, now)
 
-    def accept(self, request_id: int, domain: str, mesh: str, now: float) -> list[Message]:
+    def accept_domain(self, request_id: int, domain: str, mesh: str, now: float) -> list[Message]:
         """Let a mesh serve DNS records in an external domain. Raises `LocalError`."""
-        self._check_not_simulated()
+        if self._factory.environment.is_simulated:
+            raise LocalError("no-configuration", "a simulated host accepts no domains")
         names = self._meshes.names()
         wanted, is_unsaved = after_accepting(self._factory.config, names, domain, mesh, self._saved_domains)
         if is_unsaved:
             save_accepted_domains(wanted, f"accept {names[mesh]} {domain}")
         return self._apply_domains(request_id, domain, wanted, now)
 
-    def decline(self, request_id: int, domain: str, now: float) -> list[Message]:
-        """Undo `accept`. Raises `LocalError`."""
-        self._check_not_simulated()
+    def decline_domain(self, request_id: int, domain: str, now: float) -> list[Message]:
+        """Undo `accept_domain`. Raises `LocalError`."""
+        if self._factory.environment.is_simulated:
+            raise LocalError("no-configuration", "a simulated host accepts no domains")
         wanted, is_unsaved = after_declining(self._factory.config, self._meshes.names(), domain, self._saved_domains)
         if is_unsaved:
             save_accepted_domains(wanted, f"decline {domain}")
         return self._apply_domains(request_id, domain, wanted, now)
-
-    @property
-    def _is_simulated(self) -> bool:
-        return self._factory.environment.for_config is None
-
-    def _check_not_simulated(self) -> None:
-        if self._is_simulated:
-            raise LocalError("no-configuration", "a simulated host accepts no domains")
 
     def _saved_domains(self) -> dict[str, str]:
         return read_accepted_domains(self._factory.config.state_dir)
@@ -122,7 +118,7 @@ class ReloadHandler:
 
     def domain_state(self) -> list[Message]:
         """The state message with the accepted split DNS domains. A simulated host serves no DNS, and sends none."""
-        if self._is_simulated:
+        if self._factory.environment.is_simulated:
             return []
         return [m.DomainsAccepted(self._factory.config.domains_in_force(self._meshes.names()))]
 
@@ -149,7 +145,8 @@ class ReloadHandler:
         return self._apply(change, self._environment_for(change), schedule.now)
 
     def expire_exit_off(self) -> None:
-        """Forget `exit off` once `exitUse` has changed, so that it does not return with the key's old value."""
+        """`exit off` overrides one value of `exitUse`, saved as `turned_off`. Drop it once the key has changed, so that
+        it does not return with the old value. If it was saved with a wildcard, bind it to the present value instead."""
         config = self._factory.config
         if config.exit.turned_off not in ("", config.exit_use):
             override = replace(config.exit, turned_off=config.exit_use if config.is_exit_turned_off else "")

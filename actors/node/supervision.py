@@ -79,10 +79,8 @@ class Supervisor:
         return self._children[slot].restart_at if slot in self._children else None
 
     def slot_of(self, actor_id: int) -> Slot | None:
-        for slot, child in self._children.items():
-            if child.address is not None and child.address.actor_id == actor_id:
-                return slot
-        return None
+        slots = {child.address.actor_id: slot for slot, child in self._children.items() if child.address is not None}
+        return slots.get(actor_id)
 
     def states(self) -> tuple[m.ActorState, ...]:
         states = []

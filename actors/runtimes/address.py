@@ -61,7 +61,7 @@ class Address(Protocol):
         """The number of messages that wait for the actor."""
 
     @property
-    def work(self) -> CurrentMessage | None:
+    def current_message(self) -> CurrentMessage | None:
         """The message that the actor is handling; None while it is idle."""
 
     def tell(self, message: Message) -> None: ...

@@ -106,9 +106,8 @@ def _size(message: Gossip) -> int:
 
 def _members(message: Gossip) -> tuple[bytes | None, ...]:
     """The senders of a message that was received, or the receivers of a message that is to be sent."""
-    match message:
-        case m.HeartbeatsReceived():
-            return message.senders
-        case m.Received():
-            return (message.sender,)
+    if isinstance(message, m.HeartbeatsReceived):
+        return message.senders
+    if isinstance(message, m.Received):
+        return (message.sender,)
     return message.to if isinstance(message, m.Spread) else (message.to,)

@@ -14,8 +14,8 @@ from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 
 MAX_INBOX_MESSAGES = 20_000
-"""Further messages for an actor are dropped and counted, except state messages and `NEVER_DROPPED`. Gossip has a
-separate limit: see `inbox_gossip.py`."""
+"""Further messages for an actor are dropped and counted. Exempt are `NEVER_DROPPED`, and complete snapshots of some
+state, where a newer one replaces a waiting one. Gossip has a separate limit: see `inbox_gossip.py`."""
 NEVER_DROPPED = (
     *(ActorRegistry, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
     *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved),

@@ -79,7 +79,7 @@ class ThreadInbox:
         return self._inbox.dropped
 
     @property
-    def work(self) -> CurrentMessage | None:
+    def current_message(self) -> CurrentMessage | None:
         # A CPU clock is valid only while its thread lives. The lock keeps that thread from finishing.
         with self._lock:
             if self._handling is None:
@@ -154,11 +154,12 @@ class ThreadInbox:
 
     def _wait(self) -> list[tuple[int, int]]:
         """Wait for a message, a descriptor or the deadline. Returns the events of `epoll`."""
+        timeout = 0.0
         with self._lock:
-            is_idle = self.alive and not self._inbox
-            until = self._sleeps_until = self._deadline if is_idle else None
-        seconds = 0.0 if until is None else min(until - time.monotonic(), MAX_WAIT)
-        ready = self._epoll.poll(max(0.0, seconds)) if seconds > 0 or self._descriptors else []
+            if self.alive and not self._inbox:
+                self._sleeps_until = self._deadline
+                timeout = min(self._sleeps_until - time.monotonic(), MAX_WAIT)
+        ready = self._epoll.poll(max(0.0, timeout)) if timeout > 0 or self._descriptors else []
         with self._lock:
             self._sleeps_until = None
         return ready

@@ -9,6 +9,7 @@ from __future__ import annotations
 import gc
 import itertools
 import math
+import operator
 from collections.abc import Callable
 from dataclasses import fields, is_dataclass
 from hashlib import blake2b
@@ -41,19 +42,19 @@ class Processor(Protocol):
 
 
 class VirtualInbox:
-    """The mailbox and the timer of one actor. Implements `address.Address`."""
+    """An actor's mailbox and timer (`address.Address`). It is in the runtime's `ready` list while it can run."""
 
     __slots__ = (
         "_awaits_cpu",
         "_deadline",
-        "_host",
+        "_is_ready",
         "_is_tick_waiting",
-        "_scheduled",
         "_timer",
         "_waiting",
         "actor",
         "actor_id",
         "alive",
+        "host",
         "peak",
     )
 
@@ -63,13 +64,12 @@ class VirtualInbox:
         self.alive = True
         self.peak = 0
         """The largest number of messages that ever waited."""
-        self._host = host
+        self.host = host
         self._deadline: float | None = None
         """When the actor wants a `Tick`, by the host's clock."""
         self._timer: float | None = None
         """When the runtime next calls `_fire` for this inbox, by the same clock."""
-        self._scheduled = False
-        """Whether this inbox is in the runtime's ready list."""
+        self._is_ready = False
         self._awaits_cpu = False
         self._is_tick_waiting = False
         """Whether a `Tick` is queued. Without a simulated CPU it stays False, since ticks are handled at once."""
@@ -84,27 +84,35 @@ class VirtualInbox:
         return self._waiting.dropped
 
     @property
-    def work(self) -> None:
+    def current_message(self) -> None:
         """Always None, because a simulated actor never hangs in a message."""
 
     def tell(self, message: Message) -> None:
         if not self.alive or not self._waiting.put(message):
             return
         self.peak = max(self.peak, len(self._waiting))
-        if not self._scheduled:
+        if not self._is_ready:
             self._schedule()
 
     def _schedule(self) -> None:
-        if not self._awaits_cpu and not self._host.stopped:
-            self._scheduled = True
-            self._host.runtime._ready.append(self)
+        if not self._awaits_cpu and not self.host.stopped:
+            self._is_ready = True
+            self.host.runtime.ready.append(self)
 
     def _wait_for_cpu(self, processor: Processor) -> None:
         wait = processor.wait_of(self.actor)
         self._awaits_cpu = wait > 0
         if self._awaits_cpu:
-            self._host.runtime.call(self._host.runtime.time + wait, self._wait_for_cpu, processor)
-        elif not self._scheduled and self._waiting:
+            self.host.runtime.call(self.host.runtime.time + wait, self._wait_for_cpu, processor)
+        else:
+            self.resume()
+
+    def suspend(self) -> None:
+        self._is_ready = False
+        self.host.runtime.ready.remove(self)
+
+    def resume(self) -> None:
+        if self._waiting and not self._is_ready:
             self._schedule()
 
     def arm(self, deadline: float | None) -> None:
@@ -117,8 +125,8 @@ class VirtualInbox:
 
     def _set_timer(self, deadline: float) -> None:
         self._timer = deadline
-        runtime = self._host.runtime
-        runtime.call(max(self._host.when(deadline), runtime.time), self._fire, deadline)
+        runtime = self.host.runtime
+        runtime.call(max(self.host.when(deadline), runtime.time), self._fire, deadline)
 
     def _fire(self, timer: float) -> None:
         if self._timer != timer:
@@ -127,12 +135,12 @@ class VirtualInbox:
         deadline = self._deadline
         if deadline is None or not self.alive:
             return
-        if deadline > self._host.now():
+        if deadline > self.host.now():
             self._set_timer(deadline)
             return
         self._deadline = None
         if not self._is_tick_waiting:
-            self._is_tick_waiting = self._host.processor is not None
+            self._is_tick_waiting = self.host.processor is not None
             self.tell(Tick())
 
     def reset_timer(self) -> None:
@@ -143,12 +151,12 @@ class VirtualInbox:
     def watch(self, descriptors: tuple[int, ...]) -> None:
         """Nothing is polled in virtual time. The simulator sends `Readable` itself."""
 
-    def step(self) -> None:
-        """Let the actor handle one message."""
+    def step(self) -> bool:
+        """Let the actor handle one message. If it returns False, the caller has to remove this inbox from `ready`."""
         if self.alive:
-            message, host = self._waiting.take(), self._host
+            message, host = self._waiting.take(), self.host
             if host.runtime.tracing:
-                host.runtime._add_to_trace(host.name, self.actor.name, message)
+                host.runtime.add_to_trace(host.name, self.actor.name, message)
             if host.runtime.recorder is not None:
                 host.runtime.recorder(host.name, self.actor.name, message)
             if (processor := host.processor) is None:
@@ -161,6 +169,9 @@ class VirtualInbox:
                 self._wait_for_cpu(processor)
         if not self.alive:
             self._waiting.clear()
+        if self._awaits_cpu or not self._waiting:
+            self._is_ready = False
+        return self._is_ready
 
 
 class VirtualHost:
@@ -240,15 +251,13 @@ class VirtualHost:
     def stop(self) -> None:
         """Pause all actors, like SIGSTOP. Messages queue up, with at most one tick each. Actors must not call this."""
         self.stopped = True
-        for inbox in self._inboxes:
-            inbox._scheduled = False
-        self.runtime._ready[:] = [inbox for inbox in self.runtime._ready if inbox._host is not self]
+        for inbox in [each for each in self.runtime.ready if each.host is self]:
+            inbox.suspend()
 
     def resume(self) -> None:
         self.stopped = False
         for inbox in self._inboxes:
-            if inbox._waiting and not inbox._scheduled:
-                inbox._schedule()
+            inbox.resume()
 
     def crash(self) -> None:
         """End all actors at once. No hook runs, and nothing is sent."""
@@ -273,7 +282,7 @@ class VirtualRuntime:
         self.failures: list[tuple[str, Exception]] = []
         self.delivered = 0
         self._random = Random(f"{seed}/order").random
-        self._ready: list[VirtualInbox] = []
+        self.ready: list[VirtualInbox] = []
         self._events: list[tuple[float, int, Callable[[Any], None], Any]] = []
         """A min-heap of (time, sequence number, function, argument). Plain tuples are the fastest."""
         self._event_numbers = itertools.count()
@@ -284,14 +293,14 @@ class VirtualRuntime:
 
     def at(self, time: float, event: Callable[[], None]) -> None:
         """Call `event` at this virtual time. Events with the same time run in the order in which they were added."""
-        self.call(max(time, self.time), _call, event)
+        self.call(max(time, self.time), operator.call, event)
 
     def call(self, time: float, event: Callable[[Any], None], argument: Any) -> None:
         """Like `at`, but needs no closure for the argument. `time` must not be in the past."""
         heappush(self._events, (time, next(self._event_numbers), event, argument))
 
     def run(self, until: float, stop: Callable[[], bool] | None = None) -> bool:
-        """Run until the virtual time `until`, or until `stop()` is true between two instants. Returns `stop()`.
+        """Run until the virtual time `until`, or until `stop()` is true after an event. Returns `stop()`.
 
         Raises an exception for the first failure of an actor, and if timers keep firing while no time passes.
         """
@@ -305,7 +314,7 @@ class VirtualRuntime:
                 gc.enable()
 
     def _run(self, until: float, stop: Callable[[], bool] | None) -> bool:
-        events, ready = self._events, self._ready
+        events, ready = self._events, self.ready
         events_at_once = 0
         while True:
             if ready:
@@ -328,32 +337,26 @@ class VirtualRuntime:
 
     def _drain(self) -> None:
         """Deliver all waiting messages, each to a randomly chosen ready actor."""
-        ready, random = self._ready, self._random
+        ready, random = self.ready, self._random
         while ready:
             count = len(ready)
             index = int(random() * count) if count > 1 else 0
-            inbox = ready[index]
-            inbox.step()
+            is_still_ready = ready[index].step()
             self.delivered += 1
-            if inbox._awaits_cpu or not inbox._waiting:
-                inbox._scheduled = False
+            if not is_still_ready:
                 ready[index] = ready[-1]  # Swap-remove, in constant time.
                 ready.pop()
             if self.failures:
                 name, failure = self.failures.pop()
                 raise RuntimeError(f"{name} failed at {self.time:.3f} s, seed {self.seed}") from failure
 
-    def _add_to_trace(self, host: str, actor: str, message: object) -> None:
+    def add_to_trace(self, host: str, actor: str, message: object) -> None:
         self._trace.update(f"{self.time:.9f} {host} {actor} {describe(message)}\n".encode())
 
     @property
     def trace(self) -> str:
         """A digest of all deliveries so far, with their receivers and times."""
         return self._trace.hexdigest()
-
-
-def _call(event: Callable[[], None]) -> None:
-    event()
 
 
 def describe(message: object) -> str:

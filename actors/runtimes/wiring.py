@@ -342,7 +342,5 @@ class ActorRegistry:
         key = (type(message), mesh, channel)
         found = self._cache.get(key)
         if found is None:
-            slots = self.listeners(message)
-            found = tuple(self.slots[slot] for slot in slots if slot in self.slots)
-            self._cache[key] = found
+            found = self._cache[key] = tuple(self.slots[slot] for slot in self.listeners(message) if slot in self.slots)
         return found

@@ -1,11 +1,13 @@
 """Registers the handlers of the read-only commands, which the Control actor serves from its cache (`StatusCache`).
 
-A handler may raise `LocalError`, which becomes the error of the command.
+The cache holds snapshots: the newest state that each actor has reported, such as a mesh's replicated state (`facts`).
+`must_wait_for_snapshots` says whether they suffice yet. A handler's `LocalError` becomes the error of the command.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from msgspec import Struct
@@ -154,41 +156,40 @@ def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.Chec
 
 @handles(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
-    """Whether the access rules allow a connection. The first mesh that knows both ends gives the verdict. A bridge has
-    an address in each of its meshes, so a note is added if another mesh decides differently."""
-    cache = query.cache
-    source = arguments.get("source") or node_id(cache.node)
-    views = sorted(cache.meshes.values(), key=lambda view: view.name)
-    reports = [cache.rules(view.id, query.wall) for view in views]
-    resolve = cache.lookup(query.wall).resolve_record
-
-    def evaluate(source: str) -> tuple[list[rules.Allowed], list[LocalError]]:
-        verdicts, errors = [], []
-        for report in reports:
-            try:
-                verdicts.append(report.why(source, arguments["destination"], arguments.get("port") or "", resolve))
-            except LocalError as error:
-                errors.append(error)
-        return verdicts, errors
-
-    found, errors = evaluate(source)
-    # Meshes that the source is not in know it only by its address.
-    if len(reports) > 1 and (address := next(filter(None, (each.address_of(source) for each in reports)), "")):
-        answered = {each["mesh"] for each in found}
-        by_address, _ = evaluate(address)
-        found += (each | {"from": source} for each in by_address if each["mesh"] not in answered)
-    if not found:
-        no_mesh = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
-        raise errors[-1] if errors else no_mesh
-    for view in cache.meshes.values():
-        if any(each["mesh"] == view.name for each in found):
+    """The first mesh's verdict, with a note for each mesh that decides otherwise: a bridge has an address in each."""
+    verdicts = _verdicts_by_name_or_address(query, arguments)
+    for view in query.cache.meshes.values():
+        if any(verdict["mesh"] == view.name for verdict in verdicts):
             view.facts.settings.check_rules_known(view.name)
-    first, *others = found
+    first, *others = verdicts
     for other in others:
         if other["allowed"] != first["allowed"] and other["to"] != INTERNET:
-            verdict = "allowed" if other["allowed"] else "refused"
-            first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {verdict}")
+            result = "allowed" if other["allowed"] else "refused"
+            first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {result}")
     return first
+
+
+def _verdicts_by_name_or_address(query: Query, connection: rules.Connection) -> list[rules.Allowed]:
+    """The verdict of each mesh that knows both ends. Meshes that the source is not in know it only by its address."""
+    cache, source = query.cache, connection.get("source") or node_id(query.cache.node)
+    reports = [cache.rules(view.id, query.wall) for view in sorted(cache.meshes.values(), key=lambda view: view.name)]
+    destination, port = connection["destination"], connection.get("port") or ""
+    resolve = cache.lookup(query.wall).resolve_record
+    addresses = [address for report in reports if (address := report.address_of(source))]
+    by_name, by_address = [], []
+    last_error = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
+    for report in reports:
+        try:
+            by_name.append(report.why(source, destination, port, resolve))
+        except LocalError as error:
+            last_error = error
+        if addresses and len(reports) > 1:
+            with suppress(LocalError):
+                by_address.append(report.why(addresses[0], destination, port, resolve))
+    if not by_name and not by_address:
+        raise last_error
+    answered = {verdict["mesh"] for verdict in by_name}
+    return by_name + [verdict | {"from": source} for verdict in by_address if verdict["mesh"] not in answered]
 
 
 def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:

@@ -1,7 +1,7 @@
 """Caches the newest state snapshot of every actor, and builds `status` and the other read-only responses from them.
 
 The cache never queries an actor, so a stuck actor cannot delay a response. Each mesh has a `MeshView`. Throughout,
-`wall` is Unix time and `now` is monotonic seconds.
+`wall` is Unix time, `now` is monotonic seconds, and a parameter `text` selects a mesh as in `find`.
 """
 
 from __future__ import annotations
@@ -51,6 +51,7 @@ from smeg.problems.tunnels import ISOLATED_PEER
 from smeg.replacing import replace
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
+"""The states of members. A node is quarantined if more nodes have used its invitation token than that allows."""
 
 
 class StatusCache:
@@ -100,7 +101,7 @@ class StatusCache:
         self._counters = EventCounters()
 
     def update(self, message: Message, wall: int = 0, now: float = 0.0) -> Sequence[Event]:
-        """Store a snapshot or an event message. Returns the journal events that it causes."""
+        """Store a message, and return the events that it causes. `FactsChanged` bundles the mesh's replicated state."""
         view = self.meshes.get(getattr(message, "mesh", ""))
         if not isinstance(message, m.FactsChanged):
             return self._update(message, view, wall, now)
@@ -169,8 +170,7 @@ class StatusCache:
         if "metrics" in ended:
             self._metrics_served = None
         if "prober" in ended:
-            self._uplink = None
-            self._unrouted = frozenset()
+            self._uplink, self._unrouted = None, frozenset()
         for actor in ended:
             self._short_names.pop(actor, None)
             self._record_reports.pop(actor, None)
@@ -191,11 +191,11 @@ class StatusCache:
         return refresh_dns_names(self.meshes.values(), self.zone, self._name_services)
 
     def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
-        """All members, or those in one of these states. Raises `LocalError`."""
+        """All members and devices (JSON field `statics`), or those in one of these states. Raises `LocalError`."""
         view, names = self.find(text), self.dns_names()
         devices = device_rows(view, self.node, wall, self.zone, names)
         device_list = [row for row in devices if not states or row["state"] in states]
-        members = member_rows(view, self.node, states or STATES, now, wall, names=names)
+        members = member_rows(view, self.node, states or STATES, now=now, wall=wall, names=names)
         for row in members:
             if not row["tags"]:
                 # Released daemons omit empty tags on the control socket. The client restores the default.
@@ -226,7 +226,8 @@ class StatusCache:
         return RouteReports(self.node, self.meshes, dry_run, wall)
 
     def _effective_policy(self) -> RoutePolicy:
-        """The route policy, without the networks that this node does not reach at the moment."""
+        """The route policy, with only those networks behind this node that it reaches now. That settles the conditions
+        for advertising them: the health check (`probed`) and the setup of the host (`awaits_host`)."""
         has_uplink = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
         advertised = self.policy.behind - self._unrouted if has_uplink else frozenset()
         shares = routable_shares(self.policy.shares, self._unrouted)
@@ -244,20 +245,17 @@ class StatusCache:
 
     def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
         """A mesh's interface and its pending changes, as if the nodes `without` had failed. Raises `LocalError`."""
-        view, failed = self.find(text), self._find_other_nodes(without)
+        view = self.find(text)
+        failed = frozenset(key for name in without for _, key in find_memberships(self.meshes, name))
+        if self.node in failed:
+            raise LocalError("bad-argument", "this is the node itself", "name other nodes")
         routes = view.routes
         if failed:
             routes = forecast_routes(self.node, self._effective_policy(), self.meshes, failed, wall).routes.get(view.id)
         return describe_interface(view, pending_operations(view, self.node, routes, failed, self._keepalive))
 
-    def _find_other_nodes(self, names: Collection[str]) -> frozenset[NodeKey]:
-        """The other members with these names or ids, in any mesh. Raises `LocalError`."""
-        found = {key for text in names for _, key in find_memberships(self.meshes, text)}
-        if self.node in found:
-            raise LocalError("bad-argument", "this is the node itself", "name other nodes")
-        return frozenset(found)
-
     def status(self, text: str | None, now: float) -> Status:
+        """Among the JSON fields, `offers` has the advertised routes, `names` the DNS server, `rights` privileges."""
         views = self.matching(text or "")
         problems, notes = self._problems_and_notes(views, now)
         fqdn_only = fqdn_only_names(clashes_of_others(self._short_names_in_force, self._name))
@@ -281,7 +279,8 @@ class StatusCache:
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
         }
         if self._dns is not None:
-            status["names"] = _dns_status(self._dns)
+            served, zones = list(self._dns.endpoints), list(self._dns.zones)
+            status["names"] = DnsStatus(served=served, zones=zones, queries=self._dns.asked, dropped=self._dns.dropped)
         if self._uplink is not None:
             status["uplink"] = {"reached": self._uplink.reached}
         if self._metrics_served is not None:
@@ -303,9 +302,10 @@ class StatusCache:
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._journal.problems.of([view.id for view in views])
-        daemon_problems = self._journal.problems.of([])
-        mesh_problems = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
-        hinted = {each: view.with_admin_hint(each) for view, each in mesh_problems if each not in daemon_problems}
+        of_daemon = self._journal.problems.of(meshes=[])
+        of_meshes = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
+        # The hint of a mesh's problem names the admins of that mesh.
+        hinted = {problem: view.with_admin_hint(problem) for view, problem in of_meshes if problem not in of_daemon}
         found = [with_withdrawal_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))
@@ -317,13 +317,12 @@ class StatusCache:
                 offline = offline_member_notes(view, self.node, now, is_own_fault=is_explained(ISOLATED_PEER, reported))
                 found += map(view.with_admin_hint, offline)
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
-        found += withheld_notes(views, self.node, self.policy)
+        found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
         found += short_name_notes(self._short_names_in_force, self._name)
         found += unserved_short_names(self._short_names_in_force, self._name_services)
         return problems_and_notes(with_dialled_endpoints(found))
 
     def metrics(self, now: float, queues: Mapping[str, QueueStats], process: ProcessUsage) -> str:
-        """All metrics, as text for Prometheus."""
         status, views = self.status(None, now), self.meshes.values()
         return metrics_page(Readings(self.node, status, views, self._counters, self._gossip_counters, queues, process))
 
@@ -331,7 +330,3 @@ class StatusCache:
 def _gossip_status(port: int, counters: Mapping[str, int]) -> GossipStatus:
     dropped = {name.removeprefix("dropped-"): n for name, n in counters.items() if n and name.startswith("dropped-")}
     return {"port": port, "connections": counters.get("connections", 0), "dropped": dropped}
-
-
-def _dns_status(dns: m.DnsServed) -> DnsStatus:
-    return {"served": list(dns.endpoints), "zones": list(dns.zones), "queries": dns.asked, "dropped": dns.dropped}

@@ -159,7 +159,7 @@ def watched(manager: socket.socket, tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 
 def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(watched: ControlActor, manager: socket.socket) -> None:
-    store = SimpleNamespace(actor_id=1, work=CurrentMessage(1, "SaveMesh", 0.0))
+    store = SimpleNamespace(actor_id=1, current_message=CurrentMessage(1, "SaveMesh", 0.0))
     watched.receive(ActorRegistry(1, {(ActorKind.STORE, ""): store}))
 
     def fed_and_problems(now: float) -> tuple[bool, list[str]]:
@@ -168,7 +168,7 @@ def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(watched: ControlActor, 
 
     seen = [fed_and_problems(1000.0 + 15 * check) for check in range(5)]
     assert seen == 3 * [(True, [])] + 2 * [(False, ["actor-stuck"])]
-    store.work = None
+    store.current_message = None
     assert fed_and_problems(2000.0) == (True, [])
 
 

@@ -26,7 +26,10 @@ def first_alarm(work_at, times=range(3600)) -> tuple[float, str] | None:
     stuck = StuckActors()
     for now in times:
         number, cpu_seconds = work_at(now)
-        stuck.act({SLOT: SimpleNamespace(actor_id=1, work=CurrentMessage(number, "Tick", cpu_seconds))}, Schedule(now))
+        stuck.act(
+            {SLOT: SimpleNamespace(actor_id=1, current_message=CurrentMessage(number, "Tick", cpu_seconds))},
+            Schedule(now),
+        )
         if stuck.found:
             return now, stuck.found[0]
     return None
@@ -83,7 +86,7 @@ def test_a_real_thread_is_stuck_while_it_is_blocked_and_not_while_it_is_idle() -
         waited = "the actor device@01234567 is stuck in the message HostnameResolved: it has waited for more than 60 s"
         wait_for("the blocked actor is found", lambda: found() == [waited], 10)
         go_on.set()
-        wait_for("the message is done", lambda: blocked.address.work is None, 10)
+        wait_for("the message is done", lambda: blocked.address.current_message is None, 10)
         assert not found()
     finally:
         go_on.set()

@@ -1,4 +1,8 @@
-"""Resolves the two arguments of `why SOURCE DESTINATION`, and evaluates the access rules (ACL) for that connection."""
+"""Resolves the two arguments of `why SOURCE DESTINATION`, and evaluates the access rules (ACL) for that connection.
+
+Rules apply to entities: members, devices and networks. A `Side` is the entity at one end of a connection. A placeholder
+entity stands in for a tag or a network that nobody has yet.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
 from smeg.rules.services import EVERYTHING, format_services, read_service
 from smeg.rules.signed_rules import SignedRules
-from smeg.rules.verdicts import Evaluator, Side
+from smeg.rules.verdicts import Evaluator, Side, Verdict
 
 
 class ConnectionCheck:
@@ -42,13 +46,13 @@ class ConnectionCheck:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
             raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
-        keywords = {ALL, INTERNET, *self._access.groups}
-        texts = (text if _canonical(text) in keywords else resolve(text) for text in (source, destination))
-        names = [self._without_zone(text) for text in texts]
+        names = [self._name_in_rules(text, resolve) for text in (source, destination)]
         evaluator = Evaluator(self._access, names)
         sender = self._find(evaluator, names[0], is_source=True)
         receiver = self._find(evaluator, names[1], is_source=False)
-        verdict = evaluator.verdict(sender, receiver, services)
+        return self._response(evaluator, sender, receiver, evaluator.verdict(sender, receiver, services))
+
+    def _response(self, evaluator: Evaluator, sender: Side, receiver: Side, verdict: Verdict) -> AccessVerdict:
         unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
         rule = verdict.rule
         lines = LINE_BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
@@ -79,15 +83,17 @@ class ConnectionCheck:
         return f"the rules refer to an earlier {host.name}; if this one replaces it, run {run} on an admin"
 
     def _is_offline(self, host: Entity) -> bool:
+        """Whether this is an offline member. The set `via` of a member holds just its own key."""
         return host.kind is Kind.MEMBER and host.via <= self._offline
 
-    def _without_zone(self, text: str) -> str:
-        """The name in the form that the rules use. The text may be an FQDN, such as web.home.smeg."""
+    def _name_in_rules(self, text: str, resolve: Callable[[str], str]) -> str:
+        """The name in the form that the rules use. The text may be a DNS record, or an FQDN such as web.home.smeg."""
+        if _canonical(text) not in (ALL, INTERNET, *self._access.groups):
+            text = resolve(text)
         labels = text.strip().rstrip(".").split(".")
-        if as_network(text.strip()) is None and self._mesh_name in (
-            zone := [label_or_text(each) for each in labels[1:-1]]
-        ):
-            text = ".".join(labels[: 1 + zone.index(self._mesh_name)])
+        inner_labels = [label_or_text(each) for each in labels[1:-1]]
+        if as_network(text.strip()) is None and self._mesh_name in inner_labels:
+            text = ".".join(labels[: 1 + inner_labels.index(self._mesh_name)])
         return _canonical(text)
 
     def _find(self, evaluator: Evaluator, name: str, is_source: bool) -> Side:
@@ -103,33 +109,34 @@ class ConnectionCheck:
         if len(found) > 1:
             message = f"{name!r} could be any of {len(found)} members or networks"
             raise LocalError("ambiguous-node", message, "`smeg-cli members` and `smeg-cli shares` list them")
-        if found:
-            return found[0]
+        if not found:
+            raise LocalError("unknown-node", *self._message_and_hint_for_unknown(name, is_source))
+        return found[0]
+
+    def _message_and_hint_for_unknown(self, name: str, is_source: bool) -> tuple[str, str]:
         if name.startswith("mesh:") and is_source:
-            raise LocalError("unknown-node", f"this node is not in {name}", "give an address in that mesh")
+            return f"this node is not in {name}", "give an address in that mesh"
         if name.startswith("mesh:") or as_network(name) is not None:
-            message = f"{name} is neither in {self._mesh_name} nor shared there"
             hint = "for another mesh, ask on one of its members: its own rules decide"
-            raise LocalError("unknown-node", message, hint)
+            return f"{name} is neither in {self._mesh_name} nor shared there", hint
         did_you_mean = suggestion(name, host_name_resolver(self._access.entities).names())
         hint = f"{did_you_mean}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
-        raise LocalError("unknown-node", f"no member of {self._mesh_name} is called {name!r}", hint)
+        return f"no member of {self._mesh_name} is called {name!r}", hint
 
     def _candidates(self, evaluator: Evaluator, name: str, is_source: bool) -> list[Side]:
         """Everything that an address, a network, a keyword, a group, a host name or `mesh:NAME` may stand for."""
         if (network := as_network(name)) is not None:
             found = [each for each in evaluator.at(network, is_source) if not evaluator.is_placeholder(each)]
-            is_single = found and (found[0].index is None or found[0].address == network)
-            return found[:1] if is_single else _without_subranges(found)
+            is_outside_mesh = bool(found) and found[0].index is None
+            is_within_one_entity = bool(found) and found[0].address == network
+            return found[:1] if is_outside_mesh or is_within_one_entity else _without_subranges(found)
         if name == INTERNET:
             return evaluator.sides(name, is_source)
         if name == ALL or name in self._access.groups:
             return _without_subranges(evaluator.sides(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
             return [evaluator.side(self._access.entities.index(each)) for each in hosts]
-        meshes = [
-            each for each, mesh_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{mesh_name}")
-        ]
+        meshes = [mesh for mesh, title in self._other_meshes.items() if name in (f"mesh:{mesh}", f"mesh:{title}")]
         if meshes and is_source:
             return [evaluator.at(overlay_prefix(each), is_source)[0] for each in meshes]
         # Any other name in the rules is bound to the node that had it when the rules were signed.

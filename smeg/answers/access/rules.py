@@ -1,6 +1,7 @@
 """Reports on a mesh's access rules (ACL): their text, who enforces them, and the effect of a proposed change.
 
 The keys of the responses are released JSON fields (`smeg/commands/rules.py`). Those that mislead have a comment.
+Rules apply to entities: members, devices and networks. Signing binds each name in them to the node that has it then.
 """
 
 from __future__ import annotations
@@ -38,7 +39,8 @@ _SPOOFING_REASONS = {
     Kind.OUTSIDE: "any bridge between the meshes can spoof its address",  # A source in another mesh.
     Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
 }
-"""Why a packet's source address may be spoofed, for each kind of source. A member's can only if a relay decrypts."""
+"""Why a packet's source address may be spoofed, for each kind of source. A member's can only if a relay decrypts,
+which it must for older versions, and if it lacks the capability NET_RAW."""
 
 
 class RulesReport:
@@ -58,14 +60,15 @@ class RulesReport:
         """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
         signed, current, entities = rules_of(self._current), self._current, self._entities
         winner, lost = self._merged_state.winner, [self._lost_rules(each) for each in self._merged_state.lost]
-        change = winner.change if winner is not None and winner.change.at else current
+        # The rules in force may be a re-signed copy. Show who made the original, and when, if its time is known.
+        original = winner.change if winner is not None and winner.change.at else current
         return {
             "mesh": self._view.reference,
             "version": current.version if current is not None else 0,
             "highest": self._merged_state.highest_number,
             "text": signed.numbered(current.version).text if current is not None else None,
-            "signed": change.at if change is not None else None,
-            "by": self._signer(change.by) if change is not None else "",
+            "signed": original.at if original is not None else None,
+            "by": self._signer(original.by) if original is not None else "",
             "trial_until": signed.until or None,  # When unconfirmed rules roll back.
             "members": self._enforcement_rows(signed),
             "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
@@ -76,7 +79,7 @@ class RulesReport:
         }
 
     def _spoofing_warnings(self, access: Access) -> Iterator[str]:
-        """A sentence for each kind of allowed source whose packets others could forge."""
+        """A sentence for each kind of allowed source that others could spoof. A member's `via` is its own key."""
         allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)  # A bit set of entities.
         decrypted = self._view.relays.decrypted_members()
         sources = (access.entities[index] for index in indexes(allowed))
@@ -112,18 +115,19 @@ class RulesReport:
     def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity]) -> EnforcingMember:
         """Whether a member enforces the newest rules. It would treat `over_allowed` as part of a wider network."""
         member, current = self._view.table[key], self._current
-        version, problem = read_body(self._view.facts.annexes.get(key, {}))
-        # Access rules were introduced with this version of the gossip protocol.
+        published_documents = self._view.facts.annexes.get(key, {})
+        version, problem = read_body(published_documents)
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
         elif over_allowed and not problem:
             names = format_names(over_allowed, "and")
             problem = f"takes {names} for part of a wide network; upgrade it to {FIXED_IN} or later"
-        wanted_version = current.version if current is not None and current.value else 0
+        wanted_version = current.version if current is not None and current.value else 0  # 0 means no rules.
+        is_ahead = version > self._merged_state.highest_number  # It has rules that this node has yet to receive.
         liveness = self._view.state_of(key)
         if problem:
             state = "cannot"
-        elif not wanted_version or version == wanted_version or version > self._merged_state.highest_number:
+        elif not wanted_version or version == wanted_version or is_ahead:
             state = "enforced"
         else:
             state = "not yet" if liveness in ("alive", "unknown") else "off"

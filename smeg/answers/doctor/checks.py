@@ -124,16 +124,17 @@ def _check_ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _check_forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
-    advertises = bool(config.advertise) or config.advertise_defaults
-    is_per_interface_enough = facts.can_forward_per_interface and not advertises
+    is_router = bool(config.advertise) or config.advertise_defaults  # It advertises subnets, or the default route.
+    is_bridge = config.advertise_routes or any(mesh.get("advertise_routes") for mesh in config.meshes.values())
+    is_per_interface_enough = facts.can_forward_per_interface and not is_router
     if config.is_client:
         yield Finding("forwarding", State.GOOD, "not tested: a client does not forward packets")
     elif facts.forwarding:
         yield Finding("forwarding", State.GOOD, "the sysctl for IPv6 forwarding is on")
     elif config.forwarding == "host" or (config.forwarding == "mesh" and is_per_interface_enough):
         yield Finding("forwarding", State.GOOD, "it is off, and the configuration lets smeg-node turn it on")
-    elif advertises or config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values()):
-        message = f"this host does not forward IPv6 packets, but {'advertises routes' if advertises else 'is a bridge'}"
+    elif is_router or is_bridge:
+        message = f"this host does not forward IPv6 packets, but {'advertises routes' if is_router else 'is a bridge'}"
         yield Finding("forwarding", State.WRONG, message, NO_FORWARDING.hint())
     else:
         message = "it is off, and the configuration does not need it; `smeg-cli status` says if members need it"
@@ -240,12 +241,13 @@ def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.lookup_errors and not any(facts.lookup_errors.values()):
         yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.lookup_errors))}")
     address = " and ".join(facts.daemon.dns_addresses) if facts.daemon is not None else ""
+    serves_dns = facts.resolver_error is not None
     if facts.resolver_error:
         message = f"smeg-node serves DNS at {address}, but this host's resolver does not query it: "
         message += facts.resolver_error
         hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
         yield Finding("dns", State.WARNING, message, hint)
-    elif facts.resolver_error is not None:  # None means that the daemon serves no DNS.
+    elif serves_dns:
         yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {address} for mesh names")
 
 

@@ -94,7 +94,7 @@ class Firewall(Struct, frozen=True):
 
 
 class Facts(Struct, frozen=True):
-    """The data that `doctor` has gathered on this host. A value is None or empty if it could not be determined."""
+    """The data that `doctor` has gathered on this host. An empty error text always means success."""
 
     version: str
     """The version of smeg-cli."""
@@ -103,12 +103,13 @@ class Facts(Struct, frozen=True):
     net_admin: bool
     """Whether this process may create network interfaces."""
     kernel_module: str | None
-    """The state of the WireGuard kernel module: `loaded`, `there` if it can be loaded, or None."""
+    """The state of the WireGuard kernel module: `loaded`, `there` if it can be loaded, or None if it is missing."""
     program: str | None
-    """The path of the userspace WireGuard implementation."""
+    """The path of the userspace WireGuard implementation. None if it is not installed."""
     tun_error: str | None
     """The reason why /dev/net/tun cannot be used. Empty if it can be used, None if it does not exist."""
     ipv6: bool
+    """Whether the kernel has IPv6 at all. `ipv6_disabled` says whether it is turned off for new interfaces."""
     ipv6_disabled: bool
     forwarding: bool
     can_forward_per_interface: bool
@@ -116,7 +117,7 @@ class Facts(Struct, frozen=True):
     bind_errors: Mapping[tuple[str, int], str] = field(default_factory=dict)
     """The error in binding each protocol and port. Empty if it can be bound."""
     synchronised: bool | None = None
-    """Whether the kernel's clock is synchronised."""
+    """Whether the kernel's clock is synchronised. None if the kernel does not say."""
     wall: float = 0.0
     """The current Unix time."""
     slow_wireguard_go: tuple[str, bool] = ("", False)
@@ -124,11 +125,11 @@ class Facts(Struct, frozen=True):
     installed: float = 0.0
     """When smeg-cli was installed, in Unix time."""
     link: tuple[str, int] | None = None
-    """The interface of the default route, and its MTU in bytes."""
+    """The interface of the default route, and its MTU in bytes. None if there is no default route."""
     addresses: tuple[str, ...] = ()
     """The addresses at which others may reach this host."""
     links: tuple[str, ...] = ()
-    """The interfaces that have `addresses`."""
+    """The names of the interfaces that have `addresses`. They need not include `link`."""
     tests: tuple[MeshPortTest, ...] = ()
     firewalls: tuple[Firewall, ...] = ()
     networkd_removes_rules: bool = False

@@ -4,6 +4,7 @@ If no member could run the test, the finding names the active firewalls instead.
 other peers needs no open port, unless its configuration asks it to accept connections.
 
 In a member's result, `tcp`, `udp` and `ping` say whether that probe arrived, and are missing if it was skipped.
+`udp` is None if nothing arrived, but the member has not shown that it can send UDP.
 """
 
 from __future__ import annotations
@@ -61,7 +62,9 @@ def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
 def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
     findings = [finding for test in facts.tests for finding in _test_findings(test, facts, config)]
     # Behind NAT, members can ping through the tunnel, but know no address at which to probe the ports.
-    if not any("tcp" in result or config.is_client for test in facts.tests for result in test.results):
+    results = [result for test in facts.tests for result in test.results]
+    is_tested = bool(results) if config.is_client else any("tcp" in result for result in results)
+    if not is_tested:
         findings.append(_NO_PORT_NEEDED if _only_dials_out(facts, config) else _untested_finding(facts, config))
     elif all(finding.state is State.GOOD for finding in findings):
         findings += _invitation_port_findings(facts, config)
@@ -102,7 +105,8 @@ def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
     if any(result["tcp"] or result.get("udp") for result in outside):
         return False
     missed = [result for result in tested if not result["tcp"] or result.get("udp") is False]
-    return bool(missed) and (facts.daemon.is_client or missed == outside)
+    is_reachable_in_lan = missed == outside
+    return bool(missed) and (facts.daemon.is_client or is_reachable_in_lan)
 
 
 def _probe_results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_ProbeResult]:
@@ -115,7 +119,7 @@ def _probe_results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
         missed = [result["member"] for result in test.results if result.get(field) is False]
         if reached or missed:
             yield _ProbeResult(port, label, reached, missed)
-        elif doubtful := [result["member"] for result in test.results if result.get(field, False) is None]:
+        elif doubtful := [each["member"] for each in test.results if field in each and each.get(field) is None]:
             yield _ProbeResult(port, label, [], doubtful, is_doubtful=True)
 
 
@@ -138,23 +142,22 @@ def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
 
 def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, config: Config) -> Finding:
     port, label, reached, missed, is_doubtful = result
-    is_client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
-    firewalls_clause = f"; active here: {with_and([each.name for each in facts.firewalls])}" if facts.firewalls else ""
     message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
     message += f", but those from {with_and(reached)} did" if reached else ""
+    firewalls = f"; active here: {with_and([each.name for each in facts.firewalls])}" if facts.firewalls else ""
     hint = _how_to_open(facts, config, port, interface)
     if is_doubtful:
-        message += f", but the network of {with_and(missed)} may block UDP"
-        hint = f"if that network allows UDP: {hint}"
         state = State.WARNING if facts.firewalls else State.UNKNOWN
-    elif port is None and not facts.firewalls and facts.daemon is not None and facts.daemon.problems:
-        state = State.UNKNOWN  # Pings need a tunnel, and the daemon's problem may be why there is none.
-    elif port is None or reached:
-        state = State.WARNING
-    else:
-        message += ", so this node can only be a client" if is_client else ""
-        state = State.WARNING if is_client else State.WRONG
-    return Finding("firewall", state, message + firewalls_clause, hint)
+        message = f"{message}, but the network of {with_and(missed)} may block UDP{firewalls}"
+        return Finding("firewall", state, message, f"if that network allows UDP: {hint}")
+    if port is None and not facts.firewalls and facts.daemon is not None and facts.daemon.problems:
+        # Pings need a tunnel, and the daemon's problem may be why there is none.
+        return Finding("firewall", State.UNKNOWN, message, hint)
+    if port is None or reached:
+        return Finding("firewall", State.WARNING, message + firewalls, hint)
+    if config.is_client or (facts.daemon is not None and facts.daemon.is_client):
+        return Finding("firewall", State.WARNING, f"{message}, so this node can only be a client{firewalls}", hint)
+    return Finding("firewall", State.WRONG, message + firewalls, hint)
 
 
 def _unreached_ports(facts: Facts, config: Config) -> list[Port]:
@@ -197,7 +200,6 @@ def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str
 
 
 def _untested_finding(facts: Facts, config: Config) -> Finding:
-    """The finding if no member has tested the ports. It depends on the active firewalls."""
     names = [firewall.name for firewall in _blocking_firewalls(facts)] if not config.is_client else []
     if facts.firewall_errors and not names:
         message = f"cannot read the firewall rules: {facts.firewall_errors[0]}"

@@ -1,4 +1,4 @@
-"""Derives the events about devices, such as `device-added`, by diffing the annexes that the devices' peers publish."""
+"""Derives events such as `device-added` by diffing annexes, the signed documents in which peers list their devices."""
 
 from __future__ import annotations
 
@@ -16,11 +16,10 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
     old = view.facts.annexes
     if new is old:
         return
-    has_new_handshakes = annexes_with_label(old, handshake_reports.LABEL) is not annexes_with_label(
-        new, handshake_reports.LABEL
-    )
+    # Annexes are immutable, and a new table shares its unchanged parts with the old one. So `is` detects changes.
+    old_reports, new_reports = (annexes_with_label(each, handshake_reports.LABEL) for each in (old, new))
     for peer in sorted({*annexes_with_label(old, LABEL), *annexes_with_label(new, LABEL)}):
-        if peer not in view.table or (old.get(peer) is new.get(peer) and not has_new_handshakes):
+        if peer not in view.table or (old.get(peer) is new.get(peer) and old_reports is new_reports):
             continue
         before, after = _devices_by_name(old, peer), _devices_by_name(new, peer)
         where = f"on {view.display_name(peer)}"
@@ -31,8 +30,10 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
                 yield kind, name, where
             # Skip other peers' new devices: after joining, this node also learns of first connections from long ago.
             is_tracked = name in before or peer == view.own
-            if is_tracked and not _handshake_peer(old, peer, device) and (first := _handshake_peer(new, peer, device)):
-                yield "device-connected", name, f"for the first time, to {view.display_name(first)}"
+            if not is_tracked or _handshake_peer(old, peer, device):
+                continue
+            if first_peer := _handshake_peer(new, peer, device):
+                yield "device-connected", name, f"for the first time, to {view.display_name(first_peer)}"
 
 
 def _devices_by_name(annexes: Annexes, peer: NodeKey) -> dict[str, Device]:

@@ -7,15 +7,17 @@ asks for those from a number on, so the daemon keeps no state for its clients. A
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Network
+from typing import cast
 
 from msgspec import Struct
+from msgspec.structs import asdict
 
 from smeg import messages as m
 from smeg.answers.events.device_events import device_changes
 from smeg.answers.paths.isolation import isolation_problems
-from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.paths.path_reports import PathReport, update_path_history
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.status.problems import ReportedProblems
 from smeg.commands.node import EventRow, Events
@@ -34,12 +36,7 @@ so that joining a large mesh cannot flush the buffer. Departures and liveness ch
 _KIND_BY_REASON: Mapping[str, str] = {
     "leave": "left",
     "evict": "evicted",
-    "hidden": "hidden",
-    "expired": "expired",
-    "forgotten": "forgotten",
-    "orphaned": "orphaned",
-    "quarantined": "quarantined",
-    "usurping": "usurping",
+    **{reason: reason for reason in ("hidden", "expired", "forgotten", "orphaned", "quarantined", "usurping")},
 }
 """The event kind, by the reason why a node is no longer a member: `hidden` is an offline ephemeral member, `orphaned`
 an invalid certificate chain, `usurping` the use of another member's keys, `quarantined` an overused token, and
@@ -54,7 +51,6 @@ class Event(Struct, frozen=True):
     """The id of the node that the event is about."""
     name: str = ""
     text: str = ""
-    """Further details, in words."""
     code: str = ""
     """The code of the problem, if the event is about one."""
 
@@ -82,17 +78,15 @@ class Journal:
             raised, solved = self.problems.update(message)
             events += [_problem_event("problem", mesh, problem) for problem in raised]
             events += [_problem_event("solved", mesh, problem) for problem in solved]
-        self._add(events, wall)
-        return events
+        return self._record(events, wall)
 
     def record_path_changes(self, view: MeshView, own: NodeKey, wall: int, now: float) -> list[Event]:
         """Record and return an event for each member whose path has changed since the last call. `own` is this node."""
-        paths = PathReport(view, own, now, wall)
-        changed = sorted(paths.update_history())
+        paths = PathReport(view, own, now=now, wall=wall)
+        changed = sorted(update_path_history(view, paths, wall=wall, now=now))
         events = [_member_event("path", view.table[key], view, paths.describe(key)) for key in changed[:MAX_PER_CHANGE]]
         events += _overflow_event("path", view, len(changed), "more paths have changed")
-        self._add(events, wall)
-        return events
+        return self._record(events, wall)
 
     def record_isolation(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
         """Record and return an event if this node is isolated for a new reason, or is no longer isolated."""
@@ -104,12 +98,12 @@ class Journal:
                 if problem != self._isolation.get(view.id):
                     self._isolation[view.id] = problem
                     events.append(_problem_event("problem", view.name, problem))
-        self._add(events, wall)
-        return events
+        return self._record(events, wall)
 
-    def _add(self, events: Sequence[Event], wall: int) -> None:
+    def _record(self, events: list[Event], wall: int) -> list[Event]:
         self._events.extend((wall, event) for event in events)
         self._next_number += len(events)
+        return events
 
     def since(self, run: str, number: int | None, last: int, mesh: str) -> Events:
         """The events from `number` on, or the `last` events if `number` is None. If `run` is an earlier run, all events
@@ -122,16 +116,7 @@ class Journal:
         else:
             start = 1
         rows = [
-            EventRow(
-                number=sequence,
-                time=wall,
-                kind=event.kind,
-                mesh=event.mesh,
-                node=event.node,
-                name=event.name,
-                text=event.text,
-                code=event.code,
-            )
+            cast("EventRow", {"number": sequence, "time": wall, **asdict(event)})
             for sequence, (wall, event) in enumerate(self._events, first)
             if sequence >= start and (not mesh or event.mesh in ("", mesh))
         ]
@@ -157,8 +142,11 @@ class Journal:
                 yield from _liveness_events(message, view.liveness, view)
             case m.RoutesChanged() if view is not None and view.routes is not None:
                 yield from _route_events(message.routes, view.routes.routes, view)
-            case m.FactsChanged() if view is not None and (view.facts.annexes or view.started is not None):
-                yield from _device_events(message.facts.annexes, view)
+            case m.FactsChanged() if view is not None:
+                # This message has the replicated state. Its annexes are the documents in which peers list devices.
+                is_initial_state = view.started is None and not view.facts.annexes
+                if not is_initial_state:
+                    yield from _device_events(message.facts.annexes, view)
 
 
 def _overflow_event(kind: str, view: MeshView, total: int, text: str) -> Iterator[Event]:
@@ -196,14 +184,13 @@ def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView)
 
 
 def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshView) -> Iterator[Event]:
-    table = view.table
     changes = (
         ("pruned", new.pruned - old.pruned),
         ("daemon-down", new.down - old.down),
         ("back", (old.pruned | old.down) - new.pruned - new.down),
     )
     for kind, keys in changes:
-        yield from (_member_event(kind, table[key], view) for key in sorted(keys) if key in table)
+        yield from (_member_event(kind, view.table[key], view) for key in sorted(keys) if key in view.table)
     if new.leader != old.leader:
         yield _leader_event(new.leader, view)
 

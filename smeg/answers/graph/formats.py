@@ -19,36 +19,23 @@ _COLOUR_BY_STATE: Mapping[str, str] = {
     "online": _GREEN,
 }  # fmt: skip
 _COLOUR_BY_KIND: Mapping[NodeKind, str] = {NodeKind.MESH: _BLUE, NodeKind.REMOTE_MESH: _SKY}
-_DOT_SHAPES: Mapping[NodeKind, str] = {
-    NodeKind.MESH: "doublecircle",
-    NodeKind.REMOTE_MESH: "circle",
-    NodeKind.PEER: "box",
-    NodeKind.CLIENT: "ellipse",
-    NodeKind.DEVICE: "hexagon",
-    NodeKind.PREFIX: "note",
-    NodeKind.SERVICE: "component",
+_SHAPES: Mapping[NodeKind, tuple[str, str, str]] = {
+    NodeKind.MESH: ("doublecircle", "(((", ")))"),
+    NodeKind.REMOTE_MESH: ("circle", "((", "))"),
+    NodeKind.PEER: ("box", "[", "]"),
+    NodeKind.CLIENT: ("ellipse", "([", "])"),
+    NodeKind.DEVICE: ("hexagon", "(", ")"),
+    NodeKind.PREFIX: ("note", "[/", "/]"),
+    NodeKind.SERVICE: ("component", "{{", "}}"),
 }
-_DOT_EDGE_STYLES: Mapping[EdgeKind, str] = {
-    EdgeKind.MEMBER: "dir=none",
-    EdgeKind.RELAYED: 'style=dashed, tooltip="carried by"',
-    EdgeKind.BRIDGE: "penwidth=2",
-    EdgeKind.ADVERTISES: "style=dotted",
+"""The name of the shape in DOT, and its opening and closing brackets in Mermaid."""
+_EDGE_STYLES: Mapping[EdgeKind, tuple[str, str]] = {
+    EdgeKind.MEMBER: ("dir=none", "---"),
+    EdgeKind.RELAYED: ('style=dashed, tooltip="carried by"', "-.->"),
+    EdgeKind.BRIDGE: ("penwidth=2", "==>"),
+    EdgeKind.ADVERTISES: ("style=dotted", "-.->"),
 }
-_MERMAID_SHAPES: Mapping[NodeKind, tuple[str, str]] = {
-    NodeKind.MESH: ("(((", ")))"),
-    NodeKind.REMOTE_MESH: ("((", "))"),
-    NodeKind.PEER: ("[", "]"),
-    NodeKind.CLIENT: ("([", "])"),
-    NodeKind.DEVICE: ("(", ")"),
-    NodeKind.PREFIX: ("[/", "/]"),
-    NodeKind.SERVICE: ("{{", "}}"),
-}
-_MERMAID_ARROWS: Mapping[EdgeKind, str] = {
-    EdgeKind.MEMBER: "---",
-    EdgeKind.RELAYED: "-.->",
-    EdgeKind.BRIDGE: "==>",
-    EdgeKind.ADVERTISES: "-.->",
-}
+"""The attributes in DOT, and the arrow in Mermaid."""
 
 
 def to_dot(graph: Graph) -> str:
@@ -58,24 +45,26 @@ def to_dot(graph: Graph) -> str:
     for key, node in graph.nodes.items():
         style = f", style={_dot_style(node)}" if _dot_style(node) else ""
         label = "\\n".join(_escape_dot(line) for line in _label_lines(node))
-        attributes = f'shape={_DOT_SHAPES[node.kind]}, color="{_colour(node)}"{style}'
-        lines.append(f'  {ids[key]} [label="{label}", {attributes}];')
+        shape, _, _ = _SHAPES[node.kind]
+        lines.append(f'  {ids[key]} [label="{label}", shape={shape}, color="{_colour(node)}"{style}];')
     for edge in graph.edges.values():
         label = f', label="{_escape_dot(edge.label)}"' if edge.label else ""
-        lines.append(f"  {ids[edge.start]} -> {ids[edge.end]} [{_DOT_EDGE_STYLES[edge.kind]}{label}];")
+        attributes, _ = _EDGE_STYLES[edge.kind]
+        lines.append(f"  {ids[edge.start]} -> {ids[edge.end]} [{attributes}{label}];")
     return "\n".join([*lines, "}", ""])
 
 
 def to_mermaid(graph: Graph) -> str:
     lines, ids, classes = ["flowchart LR"], _node_ids(graph), dict[str, list[str]]()
     for key, node in graph.nodes.items():
-        before, after = _MERMAID_SHAPES[node.kind]
+        _, before, after = _SHAPES[node.kind]
         label = "<br/>".join(_escape_mermaid(line) for line in _label_lines(node))
         lines.append(f'  {ids[key]}{before}"{label}"{after}')
         classes.setdefault(_colour(node), []).append(ids[key])
     for edge in graph.edges.values():
         label = f'|"{_escape_mermaid(edge.label)}"|' if edge.label else ""
-        lines.append(f"  {ids[edge.start]} {_MERMAID_ARROWS[edge.kind]}{label} {ids[edge.end]}")
+        _, arrow = _EDGE_STYLES[edge.kind]
+        lines.append(f"  {ids[edge.start]} {arrow}{label} {ids[edge.end]}")
     for number, (colour, members) in enumerate(classes.items()):
         lines.append(f"  classDef c{number} stroke:{colour},stroke-width:2px")
         lines.append(f"  class {','.join(members)} c{number}")

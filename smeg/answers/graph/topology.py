@@ -135,31 +135,37 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
 
 def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> None:
     """Add the bridges of one route, from mesh to mesh, and the prefix that the last hop advertises."""
-    meshes, bridges = _strings(route.get("path")), _strings(route.get("bridges"))
-    if not meshes or not bridges:
+    mesh_names, hops = _strings(route.get("path")), _strings(route.get("bridges"))
+    if not mesh_names or not hops:
         return
     prefix = str(route.get("prefix", ""))
-    current_mesh = mesh_keys.get(meshes[0]) or _add_remote_mesh(graph, meshes[0])
-    for index, name in enumerate(bridges):
-        # Only the first bridge is known by its id. The others are told apart by name and mesh.
-        key = f"node {route.get('node')}" if index == 0 else f"bridge {name} of {current_mesh}"
-        known, is_bridge = key in graph.nodes, index + 1 < len(meshes)
-        graph.add(Node(key, NodeKind.PEER, name, "" if known else "alive", ("bridge",) if is_bridge else ()))
-        if index > 0 or not known:
-            graph.add_edge(current_mesh, key, EdgeKind.BRIDGE)
+    mesh = _mesh_key(graph, mesh_names[0], mesh_keys)
+    for number, name in enumerate(hops, start=1):
+        is_first, is_last, is_bridge = number == 1, number == len(hops), number < len(mesh_names)
+        # Only the first hop is known by its id. The others are told apart by name and mesh.
+        key = f"node {route.get('node')}" if is_first else f"bridge {name} of {mesh}"
+        is_new = key not in graph.nodes
+        graph.add(Node(key, NodeKind.PEER, name, "alive" if is_new else "", ("bridge",) if is_bridge else ()))
+        if is_new or not is_first:  # Otherwise it has its edge as a member.
+            graph.add_edge(mesh, key, EdgeKind.BRIDGE)
         if is_bridge:
-            current_mesh = mesh_keys.get(meshes[index + 1]) or _add_remote_mesh(graph, meshes[index + 1])
-            if (current_mesh, key, EdgeKind.MEMBER) not in graph.edges:
-                graph.add_edge(key, current_mesh, EdgeKind.BRIDGE, prefix if index + 1 == len(bridges) else "")
+            mesh = _mesh_key(graph, mesh_names[number], mesh_keys)
+            if (mesh, key, EdgeKind.MEMBER) not in graph.edges:
+                graph.add_edge(key, mesh, EdgeKind.BRIDGE, prefix if is_last else "")
         else:
-            if prefix == _DEFAULT_ROUTE:
-                graph.mark(key, "exit")
-            label = "everything else" if prefix == _DEFAULT_ROUTE else prefix
-            graph.add_edge(key, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISES)
+            _add_prefix(graph, prefix, advertiser=key)
 
 
-def _add_remote_mesh(graph: Graph, name: str) -> str:
-    return graph.add(Node(f"distant {name}", NodeKind.REMOTE_MESH, name))
+def _add_prefix(graph: Graph, prefix: str, advertiser: str) -> None:
+    if prefix == _DEFAULT_ROUTE:
+        graph.mark(advertiser, "exit")
+    label = "everything else" if prefix == _DEFAULT_ROUTE else prefix
+    graph.add_edge(advertiser, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISES)
+
+
+def _mesh_key(graph: Graph, name: str, mesh_keys: Mapping[str, str]) -> str:
+    """The key of the mesh with this name. A mesh that this node is not in is added to the graph."""
+    return mesh_keys.get(name) or graph.add(Node(f"distant {name}", NodeKind.REMOTE_MESH, name))
 
 
 def _dicts(value: Any) -> list[dict[str, Any]]:

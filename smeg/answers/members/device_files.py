@@ -3,7 +3,8 @@
 A shared IPv4 subnet may have a mapped subnet (1:1 NAT). A file always routes the mapped subnets. With the option
 `RANGES` it leaves out the real addresses, which could clash with the device's own LAN.
 
-Serialised fields and messages call a mapped subnet `range`, and a device's backup peer `spare`.
+Serialised fields and messages call a mapped subnet `range`, and a device's backup peer `spare`. `view.facts` is the
+mesh's replicated state, with the annexes, the signed documents in which members publish their subnets.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from ipaddress import IPv6Network
 
-from smeg.answers.paths.plan_reports import applied_plan
+from smeg.answers.paths.plan_reports import applied_state
 from smeg.answers.routes.shares import ipv6_shares
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.devices import FileTemplate
@@ -38,22 +39,23 @@ class DeviceFiles:
 
     def template(self) -> FileTemplate:
         """The parts of a new file that are the same for all devices of this node. Raises `LocalError`."""
-        view, plan = self._view, applied_plan(self._view)
+        view, applied = self._view, applied_state(self._view)
+        subnets_of_others = view.routes.beyond if view.routes is not None else ()
         return {
             "mesh": view.reference,
             "name": view.display_name(self._own),
             "id": node_id(self._own),
             "address": view.address,
-            "wireguard": wireguard_text(plan.public_key),
-            "mtu": plan.mtu,
+            "wireguard": wireguard_text(applied.public_key),
+            "mtu": applied.mtu,
             "domain": self._domain,
             "ipv4_network": str(view.facts.network),
             "networks": _sorted_strings({*self._always_routed(self._own), *self._unmapped_subnets}),
             "without_range": _sorted_strings(self._unmapped_subnets),
             "shared_here": _sorted_strings((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),
-            "shared_elsewhere": _sorted_strings(view.routes.beyond if view.routes is not None else ()),
+            "shared_elsewhere": _sorted_strings(subnets_of_others),
             "private_ipv6": _sorted_strings(self._private_ipv6()),
-            "port": plan.listen_port,
+            "port": applied.listen_port,
         }
 
     def stale_reasons(self, peer: NodeKey, device: Device, *, has_ipv4: bool) -> list[str]:
@@ -66,20 +68,24 @@ class DeviceFiles:
         return [ipv4_problem, *changes] if ipv4_problem else list(changes)
 
     def _changes_since_issue(self, peer: NodeKey, details: DeviceDetails, file: FileInputs) -> Iterator[str]:
-        view, options = self._view, file.options or FileOptions()
-        if peer == self._own and file.domain != self._domain and (not options.dns or MESH_DNS in options.dns):
+        options = file.options or FileOptions()
+        uses_own_dns = peer == self._own and (not options.dns or MESH_DNS in options.dns)
+        if uses_own_dns and file.domain != self._domain:
             yield f"the DNS domain is now {self._domain}, not {file.domain}"
         if not details.exit and (missing := self._missing_routes(peer, file)):
             yield f"its file has no route to {', '.join(map(str, missing))}"
         if not options.endpoint:
             yield from self._endpoint_change(peer, file.endpoint)
-        if backup_peer := NodeKey(details.spare):  # The device has a second file for this peer.
-            if backup_peer not in view.table:
-                yield "its spare peer is no longer a member"
-                return
-            if str(view.table[backup_peer].address) != file.spare_address:
-                yield f"its spare peer {view.display_name(backup_peer)} has another key"
-            yield from self._endpoint_change(backup_peer, file.spare_endpoint)
+        if details.spare:
+            yield from self._backup_peer_changes(NodeKey(details.spare), file)
+
+    def _backup_peer_changes(self, backup: NodeKey, file: FileInputs) -> Iterator[str]:
+        """A device has a second file for its backup peer."""
+        if backup not in self._view.table:
+            yield "its spare peer is no longer a member"
+        elif str(self._view.table[backup].address) != file.spare_address:
+            yield f"its spare peer {self._view.display_name(backup)} has another key"
+        yield from self._endpoint_change(backup, file.spare_endpoint)
 
     def _endpoint_change(self, peer: NodeKey, endpoint: str) -> Iterator[str]:
         member = self._view.table.get(peer)
@@ -88,14 +94,14 @@ class DeviceFiles:
 
     def _missing_routes(self, peer: NodeKey, file: FileInputs) -> list[Network]:
         """The networks that a new file with the same options would have, and that this file lacks."""
-        wanted, endpoints = self._always_routed(peer), file.endpoint_addresses
-        if file.options is None:  # Release 1.3 has issued the file.
+        wanted, endpoint_hosts = self._always_routed(peer), file.endpoint_addresses
+        if file.options is None:  # Files of release 1.3 have no options.
             wanted += self._unmapped_subnets
             member = self._view.table.get(peer)  # The snapshot of the devices can lag behind that of the members.
-            endpoints = tuple(each.host for each in member.record.wireguard) if member is not None else ()
+            endpoint_hosts = tuple(each.host for each in member.record.wireguard) if member is not None else ()
         elif RANGES not in file.options.networks:
             wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
-        routable, allowed_ips = disjoint_from(wanted, parse_networks(endpoints)), parse_networks(file.networks)
+        routable, allowed_ips = disjoint_from(wanted, parse_networks(endpoint_hosts)), parse_networks(file.networks)
         return collapse_networks([each for each in routable if not is_within(each, allowed_ips)])
 
     def _always_routed(self, peer: NodeKey) -> list[Network]:

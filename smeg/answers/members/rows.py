@@ -1,7 +1,8 @@
 """Builds the rows of `members`, `device list` and `list-meshes`. `smeg/commands/` documents their fields.
 
 In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `warm` is a client's standby relay, and
-`rights` are a member's permissions. `own` is this node, and `wall` is Unix time.
+`rights` are a member's permissions. `epoch` counts the leader's liveness rounds. `own` is this node, `now` is monotonic
+seconds, and `wall` is Unix time. Members report subnets and handshakes in signed documents called annexes.
 """
 
 from __future__ import annotations
@@ -41,7 +42,6 @@ _PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "
 
 
 def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRow:
-    """A mesh, and this node's part in it."""
     member, leader = view.table.get(own), view.leader
     ipv4 = view.facts.shown_ipv4(own) if member is not None else None
     via, _standby = _relays(view, member) if member is not None else ([], None)
@@ -74,12 +74,13 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
 
 def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
     """The subnets, and the default route of an exit node, that this node is set to advertise, and whether it does."""
-    if not policy.offers:
+    ipv4_subnets, ipv6_prefixes = [share.network for share in policy.shares], policy.behind
+    if not ipv4_subnets and not ipv6_prefixes:
         return []
     published = [_advertisement_fields(view, own, view.facts.shares.get(own, ())) for view in views]
     active = {network for each in published for network in each["shares"]}
     active |= {str(DEFAULT) for each in published if each["exit"]}
-    networks = [*sorted(str(share.network) for share in policy.shares), *map(str, sorted(policy.behind))]
+    networks = [*sorted(map(str, ipv4_subnets)), *map(str, sorted(ipv6_prefixes))]
     return [{"network": network, "active": network in active} for network in dict.fromkeys(networks)]
 
 
@@ -93,7 +94,7 @@ def member_rows(
     names: DnsNames = NO_NAMES,
 ) -> list[MemberRow]:
     """The members in one of these states. `only` limits the list to one member."""
-    paths = PathReport(view, own, now, wall)
+    paths = PathReport(view, own, now=now, wall=wall)
     facts = view.facts
 
     def row(member: Member, state: MemberState) -> MemberRow:
@@ -185,8 +186,8 @@ def _device_presence(view: MeshView, peer: NodeKey, device: Device) -> Presence:
         return "disabled"
     if peer in view.pruned:
         return "offline"
-    is_too_old = peer not in view.table or view.table[peer].record.protocol < Since.DEVICE_STATUS
-    if is_too_old or view.state_of(peer) == "unknown":
+    reports_devices = peer in view.table and view.table[peer].record.protocol >= Since.DEVICE_STATUS
+    if not reports_devices or view.state_of(peer) == "unknown":
         return "unknown"
     return "online" if _is_connected(view, peer, device.wireguard) else "offline"
 
@@ -204,7 +205,8 @@ def _last_connected(view: MeshView, peer: NodeKey, device: Device, wall: int) ->
     times = [published_report(view.facts.annexes, each, device.wireguard).at for each in peers]
     if (tunnel := view.peer_stats.get(device.wireguard)) is not None and tunnel.age is not None:
         times.append(round(wall - tunnel.age))
-    return min(max(times), wall) or None
+    newest = min(max(times), wall)  # A peer's clock may be ahead of ours.
+    return newest or None  # A report without a handshake has the time 0.
 
 
 def _device_state(

@@ -1,12 +1,13 @@
-"""Defines every Prometheus metric: its name, its help text, and the function that reads its values.
+"""Defines every Prometheus metric: its name, its help text, the function that reads it, and the counters behind it.
 
 A new metric needs one entry in `METRICS`; `python -m tests.generated_pages` then adds it to the manual. For counts,
 use `MeshCounters.messages` (every message that the Control actor receives) or `MeshCounters.events` (every event of
 `smeg-cli watch`). A change between snapshots needs its own counter, like `route_changes`.
 
-Labels have low cardinality, such as a mesh, a role or a reason. They are never a member or an address.
+Labels have low cardinality, such as a mesh, a role or a reason. They are never a member or an address. Counters
+are initialised to 0, because `rate()` would miss the first increment of a series that appears later.
 
-Counters are initialised to 0, because `rate()` would miss the first increment of a series that appears later.
+A refresh, or epoch, is a liveness round that the leader starts. A quarantined node has joined with an overused token.
 """
 
 from __future__ import annotations
@@ -64,9 +65,7 @@ class QueueStats(Struct, frozen=True):
 
 class MeshCounters(Struct):
     messages: Counter[type[Message]] = field(default_factory=Counter)
-    """By type."""
     events: Counter[str] = field(default_factory=Counter)
-    """By kind."""
     route_changes: int = 0
     latency: Histogram = field(default_factory=lambda: Histogram(LATENCY_BOUNDS))
     operations: Mapping[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS.values(), 0))
@@ -99,20 +98,19 @@ class MeshCounters(Struct):
 
 class EventCounters:
     def __init__(self) -> None:
-        self.alarms = Counter(dict.fromkeys(PREDECLARED_CODES, 0))
+        self.problems = Counter(dict.fromkeys(PREDECLARED_CODES, 0))
         self.meshes: defaultdict[str, MeshCounters] = defaultdict(MeshCounters)
 
     def count(self, message: Message, view: MeshView | None) -> None:
         """`view` is the mesh before this message, if this node is in that mesh."""
-        match message:
-            case m.MeshStopped():
-                self.meshes.pop(message.mesh, None)
-            case _ if view is not None:
-                self.meshes[view.id].count(message, view)
+        if isinstance(message, m.MeshStopped):
+            self.meshes.pop(message.mesh, None)
+        elif view is not None:
+            self.meshes[view.id].count(message, view)
 
     def count_problems(self, events: Iterable[Event]) -> None:
         for code in (event.code for event in events if event.kind == "problem"):
-            self.alarms[code if code in self.alarms or len(self.alarms) < MAX_LABEL_VALUES else "other"] += 1
+            self.problems[code if code in self.problems or len(self.problems) < MAX_LABEL_VALUES else "other"] += 1
 
     def count_events(self, mesh: str, events: Iterable[Event]) -> None:
         self.meshes[mesh].events.update(event.kind for event in events)
@@ -146,19 +144,19 @@ def _members_by_role_and_state(view: MeshView) -> Samples:
     return counts
 
 
-def _by_channel(daemon: Readings, unit: str) -> Samples:
+def _by_channel(scrape: Readings, unit: str) -> Samples:
     """`unit` is `messages` or `bytes`."""
-    return {direction: _gossip_counters(daemon, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
+    return {direction: _gossip_counters(scrape, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
 
 
-def _gossip_counters(daemon: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
+def _gossip_counters(scrape: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
     """The transport's counters that have this prefix, by the rest of their names. Those in `expected` default to 0."""
-    found = {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
+    found = {name.removeprefix(prefix): count for name, count in scrape.gossip.items() if name.startswith(prefix)}
     return dict.fromkeys(expected, 0) | found
 
 
-def _drops_by_reason(daemon: Readings) -> Samples:
-    counts = sorted(_gossip_counters(daemon, "dropped-", DROP_REASONS).items())
+def _drops_by_reason(scrape: Readings) -> Samples:
+    counts = sorted(_gossip_counters(scrape, "dropped-", DROP_REASONS).items())
     other = sum(count for _, count in counts[MAX_LABEL_VALUES:])
     return {**dict(counts[:MAX_LABEL_VALUES]), "other": other or None}
 
@@ -181,104 +179,101 @@ def _handshake_ages(view: MeshView) -> Samples:
 # fmt: off
 METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
     Family("smegmesh_build_info", "gauge", "The running version, as a label; always 1.", labels=("version",)):
-        lambda daemon: {__version__: 1},
+        lambda scrape: {__version__: 1},
     Family("smegmesh_uptime_seconds", "gauge", "Time since the daemon started.", "seconds"):
-        lambda daemon: daemon.status["uptime"],
+        lambda scrape: scrape.status["uptime"],
     Family("smegmesh_resident_memory_bytes", "gauge", "Resident memory of the daemon.", "bytes"):
-        lambda daemon: daemon.process.memory,
+        lambda scrape: scrape.process.memory,
     Family("smegmesh_cpu_seconds_total", "counter", "CPU time that the daemon has used.", "seconds"):
-        lambda daemon: daemon.process.cpu,
+        lambda scrape: scrape.process.cpu,
     Family("smegmesh_healthy", "gauge", "1 while `status` shows no problem, else 0."):
-        lambda daemon: daemon.status["healthy"],
+        lambda scrape: scrape.status["healthy"],
     Family("smegmesh_overloaded", "gauge", "1 while the daemon lags persistently in a mesh, else 0.", labels=_MESH):
-        lambda daemon: daemon.by_mesh(lambda view: view.is_overloaded),
+        lambda scrape: scrape.by_mesh(lambda view: view.is_overloaded),
     Family("smegmesh_problems", "gauge", "Problems that `status` shows now, by code.", labels=("code",)):
-        lambda daemon: Counter(problem["code"] for problem in daemon.status["problems"]),
+        lambda scrape: Counter(problem["code"] for problem in scrape.status["problems"]),
     Family("smegmesh_notes", "gauge", "Notes that `status` shows now, by code.", labels=("code",)):
-        lambda daemon: Counter(note["code"] for note in daemon.status["notes"]),
+        lambda scrape: Counter(note["code"] for note in scrape.status["notes"]),
     Family("smegmesh_alarms_total", "counter", "Problems that have begun or changed, by code.", labels=("code",)):
-        lambda daemon: daemon.counters.alarms,
+        lambda scrape: scrape.counters.problems,
     Family("smegmesh_mesh_state", "gauge", "1 for the state that a mesh of this node is in: starting, active, "
            "restarting, paused.", labels=("mesh", "state")):
-        lambda daemon: daemon.by_mesh(lambda view: {view.state: 1}),
+        lambda scrape: scrape.by_mesh(lambda view: {view.state: 1}),
     Family("smegmesh_members", "gauge", "Members by role (peer, client) and by their state as this node sees it "
            "(alive, daemon-down, pruned, quarantined, unknown).", labels=("mesh", "role", "state")):
-        lambda daemon: daemon.by_mesh(_members_by_role_and_state),
+        lambda scrape: scrape.by_mesh(_members_by_role_and_state),
     Family("smegmesh_member_paths", "gauge", "Live members by their path: direct, relay, tcp, none.",
            labels=("mesh", "path")):
-        lambda daemon: daemon.by_mesh(lambda view: PathReport(view, daemon.node).count_by_kind()),
+        lambda scrape: scrape.by_mesh(lambda view: PathReport(view, scrape.node).count_by_kind()),
     Family("smegmesh_leads", "gauge", "1 if this node leads the mesh, else 0.", labels=_MESH):
-        lambda daemon: daemon.by_mesh(lambda view: view.leader == daemon.node),
+        lambda scrape: scrape.by_mesh(lambda view: view.leader == scrape.node),
     Family("smegmesh_leader_changes_total", "counter", "How often the leader has changed.", labels=_MESH):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.events["leader"]),
-    Family("smegmesh_epoch", "gauge",
-           "The number of the leader's latest refresh.", labels=_MESH):
-        lambda daemon: daemon.by_mesh(lambda view: view.epoch),
+        lambda scrape: scrape.counted_by_mesh(lambda counters: counters.events["leader"]),
+    Family("smegmesh_epoch", "gauge", "The number of the leader's latest refresh.", labels=_MESH):
+        lambda scrape: scrape.by_mesh(lambda view: view.epoch),
     Family("smegmesh_detection_latency_seconds", "histogram", "Failure detection time, from the last sign of life "
            "of a watched member until this node pruned it.", "seconds", _MESH):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.latency),
+        lambda scrape: scrape.counted_by_mesh(lambda counters: counters.latency),
     Family("smegmesh_messages_total", "counter", "Messages between nodes, in and out, by kind: membership, heartbeat, "
            "join, paths, welcome.", labels=("direction", "kind")):
-        lambda daemon: _by_channel(daemon, "messages"),
+        lambda scrape: _by_channel(scrape, "messages"),
     Family("smegmesh_message_bytes_total", "counter",
            "The payload of the messages between nodes.", "bytes", ("direction", "kind")):
-        lambda daemon: _by_channel(daemon, "bytes"),
+        lambda scrape: _by_channel(scrape, "bytes"),
     Family("smegmesh_messages_dropped_total", "counter", "Messages from other nodes that this node dropped, by reason.",
            labels=("reason",)):
         _drops_by_reason,
     Family("smegmesh_connections", "gauge", "Connections between nodes: in, opened by others; out, opened by this "
            "node.", labels=("direction",)):
-        lambda daemon: {direction: daemon.gossip.get(f"connections-{direction}") for direction in ("in", "out")},
+        lambda scrape: {direction: scrape.gossip.get(f"connections-{direction}") for direction in ("in", "out")},
     Family("smegmesh_connections_cut_total", "counter", "Connections that this node closed."):
-        lambda daemon: daemon.gossip.get("connections-cut", 0),
+        lambda scrape: scrape.gossip.get("connections-cut", 0),
     Family("smegmesh_connection_handshakes_total", "counter", "Handshakes of gossip connections, by result.",
            labels=("verdict",)):
-        lambda daemon: _gossip_counters(daemon, "handshakes-", ("allow", "broken", "deny", "later")),
+        lambda scrape: _gossip_counters(scrape, "handshakes-", ("allow", "broken", "deny", "later")),
     Family("smegmesh_queue_messages", "gauge", "Messages waiting in an actor's queue.", labels=("actor",)):
-        lambda daemon: {actor: queue.waiting for actor, queue in daemon.queues.items()},
+        lambda scrape: {actor: queue.waiting for actor, queue in scrape.queues.items()},
     Family("smegmesh_queue_dropped_total", "counter", "Messages that an actor's full queue refused.",
            labels=("actor",)):
-        lambda daemon: {actor: queue.dropped for actor, queue in daemon.queues.items()},
+        lambda scrape: {actor: queue.dropped for actor, queue in scrape.queues.items()},
     Family("smegmesh_actor_up", "gauge", "1 while an actor runs, 0 while it waits for a restart.", labels=("actor",)):
-        lambda daemon: {actor["name"]: actor["state"] == "running" for actor in daemon.status["actors"]},
+        lambda scrape: {actor["name"]: actor["state"] == "running" for actor in scrape.status["actors"]},
     Family("smegmesh_actor_restarts_total", "counter", "How often an actor failed.", labels=("actor",)):
-        lambda daemon: {actor["name"]: actor["restarts"] for actor in daemon.status["actors"]},
+        lambda scrape: {actor["name"]: actor["restarts"] for actor in scrape.status["actors"]},
     Family("smegmesh_device_operations_total", "counter", "Changes made to the WireGuard interface, by kind.",
            labels=("mesh", "operation")):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.operations),
+        lambda scrape: scrape.counted_by_mesh(lambda counters: counters.operations),
     Family("smegmesh_device_failures_total", "counter", "How often a change to the interface failed.", labels=_MESH):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.messages[m.InterfaceFailed]),
+        lambda scrape: scrape.counted_by_mesh(lambda counters: counters.messages[m.InterfaceFailed]),
     Family("smegmesh_wireguard_peers", "gauge", "Peers on the interface by their last handshake: recent, within three "
            "minutes; old; never.", labels=("mesh", "handshake")):
-        lambda daemon: daemon.by_mesh(_peers_by_handshake),
+        lambda scrape: scrape.by_mesh(_peers_by_handshake),
     Family("smegmesh_wireguard_handshake_age_seconds", "gauge", "Age of the last handshake, among the peers that had "
            "one: median, oldest.", "seconds", ("mesh", "which")):
-        lambda daemon: daemon.by_mesh(_handshake_ages),
+        lambda scrape: scrape.by_mesh(_handshake_ages),
     Family("smegmesh_wireguard_bytes_total", "counter", "Traffic through the tunnels, received and sent.", "bytes",
            ("mesh", "direction")):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: {"received": counters.received, "sent": counters.sent}),
+        lambda scrape: scrape.counted_by_mesh(lambda counters: {"received": counters.received, "sent": counters.sent}),
     Family("smegmesh_routes", "gauge", "Routes in use through other members.", labels=_MESH):
-        lambda daemon: daemon.by_mesh(lambda view: len({route.prefix for route in view.chosen_routes})),
+        lambda scrape: scrape.by_mesh(lambda view: len({route.prefix for route in view.chosen_routes})),
     Family("smegmesh_route_changes_total", "counter", "How often the routes in use have changed.", labels=_MESH):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.route_changes),
+        lambda scrape: scrape.counted_by_mesh(lambda counters: counters.route_changes),
     Family("smegmesh_uplink_reached", "gauge", "1 while a target of exitProbe answers, else 0."):
-        lambda daemon: daemon.status.get("uplink", {}).get("reached"),
+        lambda scrape: scrape.status.get("uplink", {}).get("reached"),
     Family("smegmesh_dns_queries_total", "counter", "DNS queries received."):
-        lambda daemon: daemon.status.get("names", {}).get("queries"),
+        lambda scrape: scrape.status.get("names", {}).get("queries"),
     Family("smegmesh_dns_queries_dropped_total", "counter", "DNS queries that got no answer."):
-        lambda daemon: daemon.status.get("names", {}).get("dropped"),
+        lambda scrape: scrape.status.get("names", {}).get("dropped"),
 }
 # fmt: on
 FAMILIES = tuple(METRICS)
 
 
 def metrics_page(daemon: Readings) -> str:
-    """All metrics, as text for Prometheus."""
     return "".join(format_family(family, read(daemon)) for family, read in METRICS.items())
 
 
 def markdown_table() -> str:
-    """All metrics as a Markdown table."""
     lines = ["| Metric | Type | Labels | Meaning |", "|---|---|---|---|"]
     for family in FAMILIES:
         labels = ", ".join(f"`{label}`" for label in family.labels)

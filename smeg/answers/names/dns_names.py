@@ -5,7 +5,7 @@ A name is shown only if it resolves to that machine alone, and the daemon has ch
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from ipaddress import IPv6Address
 
 from msgspec import Struct
@@ -13,7 +13,6 @@ from msgspec import Struct
 from smeg.answers.names.dns_records import NameServices
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.values import DnsName
-from smeg.documents.keys import NodeKey
 from smeg.domains import closest
 from smeg.messages import CheckResult
 
@@ -55,11 +54,8 @@ def _resolves_on_this_host(zone: str, services: NameServices) -> bool:
 def _unique_label(view: MeshView, address: IPv6Address) -> str | None:
     if (key := view.table.at(address)) is not None:
         record = view.table[key].record
-        return _first_unique_label(view, key, (record.name, record.profile.alias))
+        names = (record.name, record.profile.alias)
+        return next((name for name in names if view.name_index.members_named(name) == (key,)), None)
     labels = view.name_index.device_labels(address)
     # The hosts file has no names of the form DEVICE.PEER.
     return labels[0] if len(labels) == 1 else None
-
-
-def _first_unique_label(view: MeshView, key: NodeKey, labels: Iterable[str]) -> str | None:
-    return next((label for label in labels if view.name_index.members_named(label) == (key,)), None)

@@ -1,6 +1,7 @@
 """Reports whether each DNS record that admins have added resolves on this host, for `name list` and `status`.
 
-A record outside the mesh's zone needs a domain that the host's owner has accepted (`smeg-cli name accept`).
+A record outside the mesh's zone needs a domain that the host's owner has accepted (`smeg-cli name accept`). In the
+JSON, `site` names the location of a shared subnet, and `undecided` are the names whose conflict check is pending.
 """
 
 from __future__ import annotations
@@ -22,15 +23,8 @@ from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.names.external_domains import ExternalDomains
 from smeg.names.hosts_file import may_be_written
 from smeg.names.record_warnings import old_version_warnings
+from smeg.problems import names as problems
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.problems.names import (
-    DNS_RECORDS_UNREADABLE,
-    DOMAIN_NOT_ACCEPTED,
-    NAME_SHADOWED_BY_RECORD,
-    NAMES_NEED_DNS,
-    NAMES_NOT_FOUND,
-    UPSTREAM_UNKNOWN,
-)
 
 NameServices = Mapping[str, DnsRecordsApplied | None]
 """The actors that serve names on this host, `hosts` (/etc/hosts) and `dns`, each with its last report."""
@@ -84,52 +78,58 @@ class NamesReport:
         view, states = self._view, {record: self._state(record) for record in self._records.by_key.values()}
         if not view.facts.settings.merged_names.is_complete:
             message = f"an admin of {view.name} has signed DNS records that this node cannot read"
-            yield DNS_RECORDS_UNREADABLE.problem(message)
+            yield problems.DNS_RECORDS_UNREADABLE.problem(message)
         if unaccepted := outermost(record.base for record, state in states.items() if state == "not-accepted"):
             message = f"{view.name} has DNS records in {first_few(unaccepted)}, which this host has not accepted"
-            yield DOMAIN_NOT_ACCEPTED.problem(message, mesh=view.name, domain=unaccepted[0])
+            yield problems.DOMAIN_NOT_ACCEPTED.problem(message, mesh=view.name, domain=unaccepted[0])
         if missed := [full_name(record.key, self._zone) for record, state in states.items() if state == "needs-dns"]:
-            reason = "its hosts file gets only exact names with private addresses"
-            yield NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, because {reason}")
+            why = "because its hosts file gets only exact names with private addresses"
+            yield problems.NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, {why}")
         yield from self._not_found_notes([record for record, state in states.items() if state == "not-found"])
         if self._lacks_upstream and (accepted := self._accepted_domains()):
-            yield UPSTREAM_UNKNOWN.problem(
+            yield problems.UPSTREAM_UNKNOWN.problem(
                 f"public names in {first_few(accepted)} will fail once this host's resolver sends them to smeg-node, "
                 "which knows no upstream DNS server"
             )
+        yield from self._shadowed_name_notes()
+
+    def _shadowed_name_notes(self) -> Iterator[Problem]:
+        view, records = self._view, self._records.labels
         if view.own is not None and view.is_member:
             for label in names_of(view.table[view.own]):
-                if label in self._records.labels and self._records.labels[label].target != view.own:
+                if label in records and records[label].target != view.own:
                     message = f"{label}.{self._zone} does not resolve to this node, because a DNS record overrides it"
-                    yield NAME_SHADOWED_BY_RECORD.problem(message)
+                    yield problems.NAME_SHADOWED_BY_RECORD.problem(message)
 
     def _accepted_domains(self) -> list[str]:
         return sorted(domain for domain, mesh in self._external_domains.accepted.items() if mesh == self._view.id)
 
     def _not_found_notes(self, records: list[DnsRecord]) -> Iterator[Problem]:
         """One note for each kind of failure."""
-        missed: dict[CheckResult, list[str]] = {}
+        subjects_by_result: dict[CheckResult, list[str]] = {}
         zone_result = _combine_results([_domain_result(report, self._zone) for report in self._services.values()])
         if zone_result in _LOOKUP_FAILURES:
-            missed[zone_result] = []
-            records = [record for record in records if record.is_external]  # The zone's note covers the others.
-        for record in records:
-            if (result := self._lookup_result(record)) is not None:
-                missed.setdefault(result, []).append(full_name(record.key, self._zone))
-        for result, full_names in missed.items():
-            subjects = [f"the names in {self._zone}"] if result is zone_result else []
-            subjects += [first_few(full_names)] if full_names else []
+            subjects_by_result[zone_result] = [f"the names in {self._zone}"]
+        # If the whole zone fails, only the records outside it need naming.
+        named = [record for record in records if record.is_external or zone_result not in _LOOKUP_FAILURES]
+        for result in filter(None, dict.fromkeys(map(self._lookup_result, named))):
+            names = [full_name(record.key, self._zone) for record in named if self._lookup_result(record) is result]
+            subjects_by_result.setdefault(result, []).append(first_few(names))
+        for result, subjects in subjects_by_result.items():
             cause, remedy = _LOOKUP_FAILURES[result]
-            yield NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {cause}", remedy)
+            yield problems.NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {cause}", remedy)
 
     def row(self, record: DnsRecord) -> NameRow:
-        target = record.target
+        if isinstance(record.target, SubnetHost):
+            target, node, site = str(record.target.address), None, record.target.site
+        else:
+            target, node, site = self._view.display_name(record.target), node_id(record.target), record.forwarding.site
         return {
             "name": full_name(record.key, self._zone),
             "forwarded": record.is_forwarded,
-            "target": str(target.address) if isinstance(target, SubnetHost) else self._view.display_name(target),
-            "node": None if isinstance(target, SubnetHost) else node_id(target),
-            "site": target.site if isinstance(target, SubnetHost) else record.forwarding.site or None,
+            "target": target,
+            "node": node,
+            "site": site or None,
             "servers": [each.text(self._view.display_name) for each in record.servers] if record.is_forwarded else [],
             "state": self._state(record),
         }

@@ -1,6 +1,7 @@
 """Diagnoses a node that reaches no other member: which endpoints it dialled, with what result, and how to fix that.
 
-A peer that the others can dial at its known address gets a note at most, because they may just be switched off.
+If this node is a peer that can be dialled at its known address, the other members may just be switched off. Then it
+gets only a note, not a problem.
 """
 
 from __future__ import annotations
@@ -25,16 +26,6 @@ from smeg.problems.host import NO_DEFAULT_ROUTE
 from smeg.problems.tunnels import ISOLATED_PEER, NO_PEER, ONLY_CLIENTS
 from smeg.replacing import replace
 
-_REMEDIES = {
-    DialResult.SILENT: "silent",
-    DialResult.REFUSED: "refused",
-    DialResult.OTHER_NODE: "other_node",
-    DialResult.NO_HANDSHAKE: "no_handshake",
-    DialResult.NO_ANSWER: "no_answer",
-    DialResult.NAME_NOT_FOUND: "name_not_found",
-    DialResult.OTHER_NETWORK: "private",
-    DialResult.NO_ROUTE: "no_route",
-}
 _STALE_DNS_RESULTS = (DialResult.REFUSED, DialResult.OTHER_NODE, DialResult.NO_ANSWER)
 """These results also occur if a host name still resolves to a former address of the peer."""
 _NOT_CAUSED_BY_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult.NO_ROUTE)
@@ -51,25 +42,32 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     is_client = member.role is Role.CLIENT or bool(member.record.client)
     is_diallable = member.record.diallable and not is_client
     lost = _lost_addresses(view, member) if is_diallable else []
-    others = peers if is_client else [key for key in view.table if key != own]
-    if not view.is_isolated or not others or (is_diallable and not lost):
+    can_be_found = is_diallable and not lost
+    possible_contacts = peers if is_client else [key for key in view.table if key != own]
+    if not view.is_isolated or not possible_contacts or can_be_found:
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
+    exits = [] if policy is None or policy.or_direct or policy.paused_until else chosen_exit_names(view, own, policy)
+    return [_diagnosis(view, table, peers, lost, exits)]
+
+
+def _diagnosis(view: MeshView, table: Members, peers: list[NodeKey], lost: list[str], exits: list[str]) -> Problem:
+    """`lost` are this node's former addresses. The kill switch for the exit nodes `exits` blocks captive portals."""
     stale_address_clause = f"they only know this node's old address, {with_and(lost)}"
     if not peers:
         cause = stale_address_clause if lost else "this node accepts no incoming connections"
         message = f"no member of {view.name} answers, and {cause}"
-        return [NO_PEER.problem(message, "moved" if lost else "not_dialled")]
+        return NO_PEER.problem(message, "moved" if lost else "not_dialled")
     dialled = sorted((each for each in view.dialled if each.peer in table), key=_result_rank)
     attempts = _describe_attempts(view, dialled) or first_few(map(view.display_name, peers))
     message = f"no peer of {view.name} answers: {attempts}" + (f"; {stale_address_clause}" if lost else "")
     if not dialled:
-        return [NO_PEER.problem(message)]
+        return NO_PEER.problem(message)
     hint = _hint(view, table, dialled)
-    if dialled[0].result not in _NOT_CAUSED_BY_PORTAL and (exits := _blocking_exits(view, own, policy)):
+    if exits and dialled[0].result not in _NOT_CAUSED_BY_PORTAL:
         hint = NO_PEER.hint("portal", exit=first_few(exits), then=hint)
-    return [replace(NO_PEER.problem(message), hint=hint)]
+    return replace(NO_PEER.problem(message), hint=hint)
 
 
 def isolation_note(view: MeshView) -> Problem:
@@ -127,9 +125,9 @@ def _describe_attempt(dialled: DialledEndpoint) -> str:
 
 
 def _hint(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
-    """The hint for the first, most informative result."""
+    """The hint for the first, most informative result. Except for timeouts, it has the name of the `DialResult`."""
     first = dialled[0]
-    remedy, endpoint, record = _REMEDIES[first.result], first.endpoint, table[first.peer].record
+    remedy, endpoint, record = first.result.name.lower(), first.endpoint, table[first.peer].record
     if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):
         remedy, endpoint = _remedy_for_timeout(record, dialled)
     tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT
@@ -137,7 +135,7 @@ def _hint(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) ->
         remedy,
         name=record.name,
         mesh=view.id[:SHORT_ID_LENGTH],
-        host=first.address or first.endpoint.host,
+        host=first.address or endpoint.host,
         port=endpoint.port,
         ports=in_words(inviter_ports(endpoint.port, tunnel_port)),
     )
@@ -155,8 +153,3 @@ def _remedy_for_timeout(peer: Record, dialled: Sequence[DialledEndpoint]) -> tup
         if not is_private(endpoint.host) and endpoint not in without_route:
             return "no_answer_at_web_port" if endpoint.port in WEB_PORTS else "no_answer", endpoint
     return "private", first
-
-
-def _blocking_exits(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
-    """The exit nodes of this mesh whose kill switch also blocks the login page of a captive portal."""
-    return [] if policy is None or policy.or_direct or policy.paused_until else chosen_exit_names(view, own, policy)

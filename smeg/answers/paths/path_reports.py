@@ -36,38 +36,24 @@ STARTUP_GRACE_SECONDS = 10
 
 class PathReport:
     def __init__(self, view: MeshView, own: NodeKey, now: float = 0.0, wall: int = 0) -> None:
-        """`own` is this node. `now` is monotonic seconds, `wall` is Unix time."""
+        """`own` is this node. `now` is monotonic seconds and `wall` is Unix time. They may be omitted, unless you call
+        `reason`, `describe`, `fields` or `endpoints`."""
         self._view = view
         self._own = own
         self._now = now
         self._wall = wall
         # Choosing a path needs no routes, port, MTU or keepalive.
-        self._inputs = View(view.id, own, view.table, view.pruned, (), 0, 0, 0, states=view.path_states, down=view.down)
+        self.inputs = View(
+            view.id, own, view.table, view.pruned, states=view.path_states, down=view.down,
+            routes=(), listen_port=0, mtu=0, keepalive=0,
+        )  # fmt: skip
 
     def all(self) -> dict[NodeKey, Path]:
         """The paths to all other members."""
         return {key: self.path(key) for key in self._view.table.table if key != self._own}
 
-    def update_history(self) -> list[NodeKey]:
-        """Store the current paths in the mesh's history, and return the members whose paths have changed."""
-        history, endpoints = self._view.history, _reached_endpoints(self._view.peer_stats)
-        paths = self.all() if history.inputs is None else self._recompute(*history.inputs, endpoints)
-        history.inputs = self._inputs, endpoints
-        return history.record_paths(paths, self._wall, self._now)
-
-    def _recompute(self, old: View, old_endpoints: _Endpoints, endpoints: _Endpoints) -> dict[NodeKey, Path]:
-        """Like `all`, but reuses the stored paths if only clients have changed: a client relays for nobody."""
-        new, stored = self._inputs, self._view.history.paths
-        if old.members is not new.members or (old.pruned, old.down) != (new.pruned, new.down):
-            return self.all()
-        roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
-        changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
-        if any(map(new.members.rings.is_peer, changed)):
-            return self.all()
-        return {**stored, **{key: self.path(key) for key in changed if key in stored}}
-
     def chosen(self, member: NodeKey) -> ChosenPath:
-        view, inputs = self._view, self._inputs
+        view, inputs = self._view, self.inputs
         if self._own not in view.table or member not in view.table:
             return ChosenPath(PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
         planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
@@ -94,10 +80,10 @@ class PathReport:
     def reason(self, member: NodeKey) -> str:
         """Why the path to a member is not direct. Empty if it is."""
         view, chosen = self._view, self.chosen(member)
+        if member == self._own or chosen.reason is None:
+            return ""
         next_hop = chosen.next_hop or member
-        match chosen.reason if member != self._own else None:
-            case None:
-                return ""
+        match chosen.reason:
             case Reason.OWN_IS_CLIENT:
                 return f"this node is a client{self._failed_attempt_clause(member)}"
             case Reason.MEMBER_IS_CLIENT:
@@ -134,7 +120,7 @@ class PathReport:
             fields["relay"] = view.display_name(path.next_hop)
         if reason:
             fields["reason"] = reason
-        if path.kind == "none" and path.next_hop and (silence := self._inputs.state_of(path.next_hop).silence):
+        if path.kind == "none" and path.next_hop and (silence := self.inputs.state_of(path.next_hop).silence):
             fields["silent"] = round(self._now - silence.since, 1)
             fields["tried"] = [str(endpoint) for endpoint in silence.tried]
         elif member in view.history.changed_at:
@@ -144,7 +130,8 @@ class PathReport:
             fields["round_trip_ms"] = round(1000 * quality.round_trip, 2)
             fields["loss"] = round(quality.lost, 3)
             fields["packet_size"] = quality.size
-        if path.kind in ("direct", "tcp") or (path.kind == "relay" and self._has_tunnel(member)):
+        has_tunnel_through_relay = path.kind == "relay" and self.inputs.hops.via(member) == member
+        if path.kind in ("direct", "tcp") or has_tunnel_through_relay:
             self._add_preshared_key_fields(member, fields)
         return fields
 
@@ -167,12 +154,7 @@ class PathReport:
         found = Counter(path.kind for key, path in self.all().items() if key not in self._view.pruned)
         return {kind: found[kind] for kind in KINDS}
 
-    def _has_tunnel(self, member: NodeKey) -> bool:
-        """Whether this node has a tunnel with the member itself, directly or through a relay."""
-        return self._inputs.hops.via(member) == member
-
     def _reached_endpoint(self, member: NodeKey) -> Endpoint | None:
-        """The endpoint at which WireGuard has reached a member."""
         stats = self._view.peer_stats.get(self._view.table[member].certified.wireguard)
         return stats.endpoint if stats is not None and stats.age is not None else None
 
@@ -186,7 +168,12 @@ class PathReport:
         is_starting = view.loaded_at is not None and 0 <= self._wall - view.loaded_at < STARTUP_GRACE_SECONDS
         if is_starting and not self._reached_endpoint(key):
             return f"this node has just started, and waits for the first handshake with {name}"
-        return _silence_reason(view, key, self._now)
+        if not gossip_failed_too(view, key):
+            return f"WireGuard gets no answer from {name}{cause_clause(view, key)}"
+        symptom = f"neither WireGuard nor gossip got an answer from {name}"
+        # Blame a firewall only once a failed member would have been pruned, and only if this host is online.
+        is_alive = not view.is_isolated and view.history.seconds_unchanged(key, self._now) >= UNDIAGNOSED_SECONDS
+        return f"{symptom}, but it is alive: does a firewall separate the two hosts?" if is_alive else symptom
 
     def _failed_attempt_clause(self, member: NodeKey) -> str:
         history = self._view.history
@@ -216,6 +203,27 @@ class PathReport:
         return rows
 
 
+def update_path_history(view: MeshView, report: PathReport, wall: int, now: float) -> list[NodeKey]:
+    """Store the current paths in the mesh's history, and return the members whose paths have changed."""
+    history, endpoints = view.history, _reached_endpoints(view.peer_stats)
+    changed = None if history.inputs is None else _changed_clients(*history.inputs, report.inputs, endpoints)
+    if changed is None:
+        paths = report.all()
+    else:
+        paths = {**history.paths, **{key: report.path(key) for key in changed if key in history.paths}}
+    history.inputs = report.inputs, endpoints
+    return history.record_paths(paths, wall, now)
+
+
+def _changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: _Endpoints) -> list[NodeKey] | None:
+    """None if more than clients have changed. A client relays for nobody, so its change affects only its own path."""
+    if old.members is not new.members or (old.pruned, old.down) != (new.pruned, new.down):
+        return None
+    roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
+    changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
+    return None if any(map(new.members.rings.is_peer, changed)) else list(changed)
+
+
 def affects_paths(message: Message, view: MeshView) -> bool:
     """Whether this message may change the path to a member. `view` is the mesh before the message."""
     if isinstance(message, m.PeerStatsRead):
@@ -235,16 +243,6 @@ def pruned_reason(view: MeshView, key: NodeKey) -> str:
     if tried := describe_dial_results(view.dialled, key):
         return f"{view.display_name(key)} does not answer {tried}"
     return f"{view.display_name(key)} does not answer: is smeg-node running there, and the host connected?"
-
-
-def _silence_reason(view: MeshView, key: NodeKey, now: float) -> str:
-    name = view.display_name(key)
-    if not gossip_failed_too(view, key):
-        return f"WireGuard gets no answer from {name}{cause_clause(view, key)}"
-    symptom = f"neither WireGuard nor gossip got an answer from {name}"
-    # Blame a firewall only once a failed member would have been pruned, and only if this host is online.
-    is_alive = not view.is_isolated and view.history.seconds_unchanged(key, now) >= UNDIAGNOSED_SECONDS
-    return f"{symptom}, but it is alive: does a firewall separate the two hosts?" if is_alive else symptom
 
 
 def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:

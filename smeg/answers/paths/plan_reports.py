@@ -15,33 +15,24 @@ from smeg.errors import LocalError
 from smeg.interface.desired_state import desired_state
 from smeg.interface.operations import difference
 from smeg.model.addressing.ipv4 import unmapped
-from smeg.model.tunnels.interface import (
-    AddAddress,
-    AddRoute,
-    InterfaceState,
-    Operation,
-    RemoveAddress,
-    RemovePeer,
-    RemoveRoute,
-    SetInterface,
-    SetPeer,
-)
+from smeg.model.tunnels import interface
+from smeg.model.tunnels.interface import InterfaceState, Operation
 from smeg.paths.view import View
-from smeg.replacing import replace
 
 
 def describe_interface(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
-    """The interface as `wg showconf` shows it, with the names of the members. Raises `LocalError`."""
-    plan, names, routes = applied_plan(view), _names_by_wireguard_key(view), view.routes
+    """The interface as `wg showconf` shows it, with the names of the members. `own_routes` are only for packets from
+    this node's address, and `unmarked_routes` for those without its firewall mark. Raises `LocalError`."""
+    applied, names, routes = applied_state(view), _names_by_wireguard_key(view), view.routes
     described: InterfacePlan = {
         "mesh": view.reference,
         "interface": view.interface,
-        "public_key": wireguard_text(plan.public_key),
-        "listen_port": plan.listen_port,
-        "mtu": plan.mtu,
-        "addresses": [str(address) for address in plan.addresses],
-        "routes": [str(route) for route in (*plan.routes, *plan.unmarked_routes)],
-        "own_routes": [str(route) for route in plan.own_routes],
+        "public_key": wireguard_text(applied.public_key),
+        "listen_port": applied.listen_port,
+        "mtu": applied.mtu,
+        "addresses": [str(address) for address in applied.addresses],
+        "routes": [str(route) for route in (*applied.routes, *applied.unmarked_routes)],
+        "own_routes": [str(route) for route in applied.own_routes],
         "peers": [
             {
                 "name": names.get(key, ""),
@@ -50,7 +41,7 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
                 "allowed_ips": [str(unmapped(prefix)) for prefix in peer.allowed_ips],
                 "keepalive": peer.keepalive,
             }
-            for key, peer in sorted(plan.peers.items(), key=lambda item: (names.get(item[0], ""), item[0]))
+            for key, peer in sorted(applied.peers.items(), key=lambda item: (names.get(item[0], ""), item[0]))
         ],
         "changes": operations,
     }
@@ -63,11 +54,12 @@ def pending_operations(
     view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, failed: frozenset[NodeKey], keepalive: int
 ) -> list[OperationRow]:
     """The changes to the interface for these routes, if the nodes in `failed` were down. Raises `LocalError`."""
-    applied = applied_plan(view)
-    inputs = View(view.id, own, view.table, view.pruned | failed, (), applied.listen_port, applied.mtu, keepalive)
-    inputs = replace(inputs, rekeyed=_rekeyed(view, own, applied))
-    if routes is not None:
-        inputs = replace(inputs, routes=routes.routes, own_routes=routes.own_routes)
+    applied = applied_state(view)
+    inputs = View(
+        view.id, own, view.table, pruned=view.pruned | failed, rekeyed=_rekeyed(view, own, applied),
+        routes=routes.routes if routes is not None else (), own_routes=routes.own_routes if routes is not None else (),
+        listen_port=applied.listen_port, mtu=applied.mtu, keepalive=keepalive,
+    )  # fmt: skip
 
     def present_endpoint(member: Member) -> Endpoint | None:
         """The endpoint that the interface has for a member, or else its first one. Names are not resolved here."""
@@ -82,7 +74,7 @@ def pending_operations(
     return [_operation_row(operation, applied, names) for operation in difference(applied, desired, endpoints)]
 
 
-def applied_plan(view: MeshView) -> InterfaceState:
+def applied_state(view: MeshView) -> InterfaceState:
     """The configuration that the interface has now. Raises `LocalError` if it is not set up yet."""
     if view.plan is None:
         raise LocalError("no-plan", f"the interface of {view.name} is not set up yet", "see `smeg-cli status`")
@@ -91,11 +83,15 @@ def applied_plan(view: MeshView) -> InterfaceState:
 
 def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset[NodeKey]:
     """The members that have rotated their WireGuard key, and whose former key is still in use."""
-    old_keys = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
-    keeps_own_key = overlay_prefix(view.id) in applied.own_routes
-    return frozenset(
-        key for key, former in old_keys if (keeps_own_key if key == own else former.wireguard in applied.peers)
-    )
+
+    def is_former_key_in_use(key: NodeKey) -> bool:
+        former = view.table[key].certified.former
+        if former is not None and key == own:
+            # Only during its own key rotation does this node route the whole mesh by source address.
+            return overlay_prefix(view.id) in applied.own_routes
+        return former is not None and former.wireguard in applied.peers
+
+    return frozenset(filter(is_former_key_in_use, view.table.rekeyed))
 
 
 def _names_by_wireguard_key(view: MeshView) -> dict[bytes, str]:
@@ -110,22 +106,21 @@ def _names_by_wireguard_key(view: MeshView) -> dict[bytes, str]:
 def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping[bytes, str]) -> OperationRow:
     """`gains` and `loses` in the row are the prefixes that the operation adds and removes."""
     match operation:
-        case SetInterface(listen_port, mtu):
+        case interface.SetInterface(listen_port, mtu):
             return _row("set-interface", f"port {listen_port}, MTU {mtu}")
-        case AddAddress(address):
+        case interface.AddAddress(address):
             return _row("add-address", "", gains=[str(address)])
-        case RemoveAddress(address):
+        case interface.RemoveAddress(address):
             return _row("remove-address", "", loses=[str(address)])
-        case AddRoute(prefix, table):
+        case interface.AddRoute(prefix, table):
             return _row("add-route", table.value, gains=[str(prefix)])
-        case RemoveRoute(prefix, table):
+        case interface.RemoveRoute(prefix, table):
             return _row("remove-route", table.value, loses=[str(prefix)])
-        case RemovePeer(key):
-            removed = (
-                [str(unmapped(prefix)) for prefix in applied.peers[key].allowed_ips] if key in applied.peers else []
-            )
+        case interface.RemovePeer(key):
+            allowed_ips = applied.peers[key].allowed_ips if key in applied.peers else ()
+            removed = [str(unmapped(prefix)) for prefix in allowed_ips]
             return _row("remove-peer", names.get(key) or wireguard_text(key), loses=removed)
-        case SetPeer(peer):
+        case interface.SetPeer(peer):
             before = applied.peers.get(peer.public_key)
             old_prefixes = set(before.allowed_ips) if before is not None else set()
             gains = [str(unmapped(prefix)) for prefix in peer.allowed_ips if prefix not in old_prefixes]

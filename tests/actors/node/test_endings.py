@@ -213,14 +213,12 @@ def test_an_end_while_a_mesh_is_being_restarted_removes_its_device_too(world: Wo
 
 def deliver(world: World, messages: int) -> None:
     """Deliver this many messages, or all that are waiting."""
-    ready = world.runtime._ready
+    ready = world.runtime.ready
     for _ in range(messages):
         if not ready:
             return
         inbox = ready[0]
-        inbox.step()
-        if not inbox.waiting:
-            inbox._scheduled = False
+        if not inbox.step():
             ready.remove(inbox)
 
 
