@@ -1,7 +1,8 @@
 """Declares the commands that list, evict and forget members, and that rotate this node's WireGuard key.
 
-Eviction bans a member, whereas a forgotten member may join again. A device's "file" is its wg-quick configuration,
-and its `spare` is a backup peer. Field docstrings are the text of the OpenAPI document, in which release 3 means 1.2.
+Eviction bans a member, whereas a forgotten member may join again. A member is quarantined if it joined with an overused
+token, and a short code is a one-time password for a token. A device's "file" is its wg-quick configuration, and its
+`spare` is a backup peer. Field docstrings are the text of the OpenAPI document, in which release 3 means 1.2.
 """
 
 from typing import Annotated, Literal, NotRequired, TypedDict

@@ -16,9 +16,9 @@ class RouteRow(TypedDict):
     path: list[str]
     """The meshes that the route crosses."""
     bridges: list[str]  # The bridges along `path`.
-    state: str
+    state: str  # An unused route is `longer` than the best, `standby` if as short, or `waiting` to be installed.
     """`chosen` if the route is in use; otherwise `standby`, `longer` or `waiting`."""
-    parts: list[str]  # Load-balancing buckets.
+    parts: list[str]
     """The parts of the prefix for which this node uses the route."""
     rule: str
     """The reason for the state, in words. It has nothing to do with the rules of the mesh."""
@@ -73,7 +73,7 @@ class InterfacePlan(TypedDict):
     routes: list[str]
     ipv4: NotRequired[str]
     """The IPv4 network of the mesh, if this node has an address in it."""
-    own_routes: list[str]
+    own_routes: list[str]  # Unlike `routes`, these apply only to packets from this node's own address.
     peers: list[PeerRow]
     changes: list[OperationRow]
 
@@ -109,7 +109,7 @@ class Trace(DnsName, PathFields):
     problem: str
     endpoints: list[AttemptRow]
     """For a member: the endpoints that were tried."""
-    addresses: list[str]
+    addresses: list[str]  # Starts with the address that was traced.
     """The destination. For the name of a member or a device, its IPv4 address follows."""
     notes: list[str]
     interface: NotRequired[str]

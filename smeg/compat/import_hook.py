@@ -38,10 +38,6 @@ def _present_name(section: list[str], old: str) -> str | None:
     return lines[0].split()[1] if lines else None
 
 
-def _has_old_names(module: str) -> bool:
-    return bool(_lines_starting_with(_ATTRIBUTES, f"{module}:") or _lines_starting_with(_NAMES, f"{module}:"))
-
-
 def present_names() -> dict[str, str]:
     """The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
     return dict(line.split() for line in _MODULES + _NAMES + _ATTRIBUTES)
@@ -107,7 +103,8 @@ class _Finder:
             return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
         if fullname in _REMOVED_PACKAGES:
             return ModuleSpec(fullname, None, is_package=True)
-        if _has_old_names(fullname) and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
+        old_names = _lines_starting_with(_ATTRIBUTES, f"{fullname}:") or _lines_starting_with(_NAMES, f"{fullname}:")
+        if old_names and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
             spec.loader = _OldNamesLoader(fullname, spec.origin)
             return spec
         return None

@@ -1,4 +1,4 @@
-"""Keeps the removed functions, methods and properties of earlier releases.
+"""Keeps the removed constants, classes, functions and methods of earlier releases.
 
 The import hook attaches them to their former modules and classes, as `smeg/moved.txt` lists. Hence the `self`.
 """
@@ -21,11 +21,12 @@ if TYPE_CHECKING:
     from smeg.model.host_setup.forwarding import ForwardingScope
     from smeg.model.routes.exit_choice import ExitOverride
 
-PRESENT_NAMES = present_names()
+PRESENT_NAMES = present_names()  # Maps each old name in `moved.txt` to its current name, for old callers.
 
 
 def after_request(self: ExitOverride, asked: Mapping[str, object]) -> ExitOverride:
-    """Apply an `exit` request to the runtime override. Setting `use` ends a pause. Raises `LocalError`."""
+    """Apply an `exit` request to the runtime override. Setting `use` ends a pause; turning it on also needs `node` and
+    `or_direct` (whether traffic may leave directly while there is no exit node). Raises `LocalError`."""
     match asked:
         case {"use": bool(use), "node": str(node), "or_direct": bool(or_direct)}:
             return replace(self, use=use, node=node, or_direct=or_direct, paused_until=0)

@@ -72,19 +72,20 @@ class Config(FileConfig):
 
     @property
     def is_exit_turned_off(self) -> bool:
-        """Whether `smeg-cli exit off` overrides `exit_use`."""
+        """Whether `smeg-cli exit off` overrides `exit_use`, by its value or by the wildcard `ANY_EXIT_USE`."""
         return self.exit_use not in ("", NO_EXIT) and self.exit.turned_off in (self.exit_use, ANY_EXIT_USE)
 
     @property
     def exit_in_force(self) -> ExitOverride:
         """The effective exit node settings. The keys take precedence over the commands, except over `exit off`."""
         offer = self.exit.offer if self.exit_offer is None else self.exit_offer
-        if not self.exit_use:
+        if not self.exit_use:  # The key is not set. Otherwise it is `NO_EXIT`, `ANY_EXIT`, or names a member.
             return replace(self.exit, offer=offer, turned_off="")
         if self.exit_use == NO_EXIT or self.is_exit_turned_off:
             return ExitOverride(use=False, offer=offer)
         node = "" if self.exit_use == ANY_EXIT else self.exit_use
-        return ExitOverride(True, node, self.exit_or_direct, offer, self.exit_local_names, self.exit.paused_until)
+        by_keys = ExitOverride(use=True, node=node, or_direct=self.exit_or_direct, local_names=self.exit_local_names)
+        return replace(by_keys, offer=offer, paused_until=self.exit.paused_until)
 
     @property
     def shared_in_force(self) -> LocalShares:
@@ -121,19 +122,19 @@ class Config(FileConfig):
 
     @property
     def routes(self) -> RoutePolicy:
+        """What this node advertises and accepts; `RoutePolicy` explains each field. An exit setting that is None
+        leaves the decision to `advertise_defaults` or `accept_defaults`."""
         exit_settings, shared = self.exit_in_force, self.shared_in_force
         is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer
         advertised = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
-        meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
-        shard_bits = self.shards.bit_length() - 1  # log2, since `shards` is a power of two.
-        both_ways = shared.both_ways
+        both_ways = shared.both_ways  # The subnets whose hosts may open connections into the mesh.
         return RoutePolicy(
-            frozenset(advertised),
-            self.weight,
-            shard_bits,
-            bool(self.exit_probe),
-            _mesh_policy(self),
-            meshes,
+            behind=frozenset(advertised),
+            weight=self.weight,
+            shard_bits=self.shards.bit_length() - 1,  # log2, since `shards` is a power of two.
+            probed=bool(self.exit_probe),
+            general=_mesh_policy(self),
+            meshes={mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()},
             ipv4=bool(exit_settings.use or exit_settings.offer or shared.ipv4_for_all),
             shares=tuple(replace(each, both_ways=each.network in both_ways) for each in shared.ipv4),
             ipv4_for_all=shared.ipv4_for_all,
@@ -157,12 +158,15 @@ def _hooks(config: Config) -> Hooks:
 
 
 def _mesh_policy(config: Config) -> MeshPolicy:
-    imports = PrefixFilter(config.import_routes)
-    exports = PrefixFilter(config.export_routes)
     exit_settings = config.exit_in_force
-    uses_exit = config.accept_defaults if exit_settings.use_now is None else exit_settings.use_now
-    exit_node = exit_settings.node if exit_settings.use else ""
-    return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, exit_node, config.ipv4_address)
+    return MeshPolicy(
+        bridge=config.advertise_routes,
+        accept_defaults=config.accept_defaults if exit_settings.use_now is None else exit_settings.use_now,
+        imports=PrefixFilter(config.import_routes),
+        exports=PrefixFilter(config.export_routes),
+        exit=exit_settings.node if exit_settings.use else "",
+        ipv4_address=config.ipv4_address,
+    )
 
 
 def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import io
 import tarfile
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -93,10 +94,8 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
 
 
 def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:
-    try:
+    with suppress(ValueError):
         match orjson.loads(content):
             case {"smegmesh": "root key", "mesh": str(mesh), "root": str(key)}:
                 return mesh, key
-    except ValueError:
-        pass
     raise LocalError("wrong-root", f"there is no root key in {file}", "give a file from `smeg-cli root export`")

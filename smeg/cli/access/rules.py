@@ -90,8 +90,8 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
     if result["mistakes"]:
         return UNHEALTHY
     warn_of_lockout(result)
-    if result.get("outdated"):
-        report("problem", f"{Path(file).name}: {result['outdated']}")
+    if version_conflict := result.get("outdated"):  # The rules have changed since the file's `# version:`.
+        report("problem", f"{Path(file).name}: {version_conflict}")
         report("hint", "`smeg-cli rules apply` accepts it only with --replace")
         return UNHEALTHY
     report("done", f"{file} is valid")
@@ -133,26 +133,30 @@ def _try_apply(settings: CliSettings, file: str, arguments: ApplyRulesRequest, y
     errors, so that `edit` can reopen the editor."""
     mesh = arguments["mesh"]
     result = check_rules(settings, mesh, arguments["text"])
+    if result["mistakes"] or settings.machine_format is None:
+        settings.show(result, partial(_show_preview, file))
     if result["mistakes"]:
-        settings.show(result, lambda _: _show_diagnostics(file, result))
         return None
-    if settings.machine_format is None:
-        _show_preview(file, result)
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
     is_interactive = not yes and sys.stdin.isatty() and file != "-"
-    risks = [f"{each} now means a different machine than in the current rules" for each in result["moved"]]
-    if result["blocks_everything"]:
-        risks.append("these rules allow nothing")
-    if risks and not yes:
-        if not is_interactive:
-            raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
-        for risk in risks:
-            output.confirm(f"{risk}. Is that intended?", abort=True)
+    if not yes:
+        _confirm_risks(result, is_interactive)
     warn_of_lockout(result)
-    if result.get("ends_connection") and is_interactive and sys.stderr.isatty() and not arguments.get("trial"):
+    needs_rollback = result.get("ends_connection") and not arguments.get("trial")
+    if needs_rollback and is_interactive and sys.stderr.isatty():
         arguments = {**arguments, "trial": offer_rollback(mesh)}
     return _await_and_show(settings, mesh, settings.ask(RULES_APPLY(arguments)), partial(_show_applied, mesh))
+
+
+def _confirm_risks(result: CheckedRules, is_interactive: bool) -> None:
+    risks = [f"{name} now means a different machine than in the current rules" for name in result["moved"]]
+    if result["blocks_everything"]:
+        risks.append("these rules allow nothing")
+    for risk in risks:
+        if not is_interactive:
+            raise LocalError("unconfirmed", risk, "add --yes if that is intended")
+        output.confirm(f"{risk}. Is that intended?", abort=True)
 
 
 def _await_and_show(
@@ -208,7 +212,8 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
         click.edit(filename=name)
         text = _read_rules(name)
         # Unchanged text is still applied if a name in it now belongs to a reinstalled machine, to rebind the name.
-        if text == before and not (current.get("gone") and check_rules(settings, mesh, text)["moved"]):
+        needs_applying = text != before or (current.get("gone") and check_rules(settings, mesh, text)["moved"])
+        if not needs_applying:
             os.unlink(name)
             report("done", "nothing was changed")
             return 0
@@ -260,9 +265,8 @@ def show(settings: CliSettings, mesh: str, lost: bool) -> None:
     result = settings.ask(RULES({"mesh": mesh}))
     if lost:
         settings.show({"lost": result.get("lost", [])}, lambda _: _show_lost(result.get("lost", [])))
-        return
-    text = result["text"]
-    settings.show({"version": result["version"], "text": text}, lambda _: _show_text(text))
+    else:
+        settings.show({"version": result["version"], "text": result["text"]}, lambda _: _show_text(result["text"]))
 
 
 def _show_lost(lost: list[LostRules]) -> None:

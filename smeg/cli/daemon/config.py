@@ -61,18 +61,12 @@ def check(settings: CliSettings, file: str | None) -> int:
         settings.show({"file": name, **result}, lambda _: _show_translation(result))
         return UNHEALTHY
     if name != "-":
-        result["notes"] += _permission_notes(Path(name))
+        try:
+            check_startable(Path(name))
+        except LocalError as error:
+            result["notes"].append(f"smeg-node refuses to start with this file: {error.problem}")
     settings.show({"file": name, **result}, lambda _: _show_valid(name, result["set"], result["notes"]))
     return 0
-
-
-def _permission_notes(file: Path) -> list[str]:
-    """A note if smeg-node would refuse to start with the file, for example because of its owner or mode."""
-    try:
-        check_startable(file)
-    except LocalError as error:
-        return [f"smeg-node refuses to start with this file: {error.problem}"]
-    return []
 
 
 def check_startable(file: Path | None = None) -> None:

@@ -43,17 +43,18 @@ _NEW_HOSTS = "127.0.0.1 localhost\n::1 localhost\n"
 def update_config(values: Mapping[str, str], mesh: MeshName | None = None) -> bool:
     """Set these keys in the configuration, globally or for `mesh`. Returns whether it changed. Raises `LocalError`.
 
-    A file that would contain no settings is not created, so a read-only `/etc` is no error then.
+    Also creates the configured hosts file if it is missing, because under systemd smeg-node can only change a file that
+    exists. A configuration without settings is not created, so a read-only `/etc` is no error then.
     """
-    files = trusted_config_files(os.geteuid() == 0)
-    path = next(filter(os.path.exists, files), None) or next(filter(can_write, files), files[0])
+    files = trusted_config_files(root=os.geteuid() == 0)
+    default_file, existing, writable = files[0], filter(os.path.exists, files), filter(can_write, files)
+    path = next(existing, None) or next(writable, default_file)
     text, config = _updated_text(path, values, mesh)
-    # Minimal systems have no hosts file, and under systemd smeg-node can only change a file that exists.
     if config.hosts_file and not os.path.exists(config.hosts_file):
         _write_atomically(Path(config.hosts_file), _NEW_HOSTS)
     if text is None:
         return False
-    if path != files[0] and not os.path.exists(path):
+    if path != default_file and not os.path.exists(path):
         # The fallback file is in the state folder, which smeg-node refuses if other users can read it.
         ensure_private_folder(path.parent)
     with _locked_folder_of(path):

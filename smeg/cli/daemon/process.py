@@ -14,7 +14,7 @@ from smeg.default_paths import control_socket, default_folders
 from smeg.edges.system.service import Service
 from smeg.edges.system.service import service as service_manager
 from smeg.edges.system.writable import can_write
-from smeg.errors import LocalError
+from smeg.errors import LocalError, suppress_codes
 from smeg.steps.polling import poll_for
 
 NO_AUTOSTART_HINT = "smeg-node will not start at boot on this machine: run this command again after every boot"
@@ -23,13 +23,11 @@ _START_TIMEOUT_SECONDS = 30.0
 
 def daemon_answers(settings: CliSettings) -> bool:
     """Whether the daemon responds. With --socket, an absent daemon raises `LocalError` like any other error."""
-    try:
+    absent_codes = DAEMON_ABSENT if settings.socket is None else ()
+    with suppress_codes(*absent_codes):
         settings.ask(STATUS({}))
-    except LocalError as error:
-        if error.problem.code not in DAEMON_ABSENT or settings.socket is not None:
-            raise
-        return False
-    return True
+        return True
+    return False
 
 
 def check_may_start() -> None:
@@ -84,13 +82,10 @@ def node_service() -> Service:
 
 def _await_daemon(ask: Ask, manager: Service) -> None:
     for _ in poll_for(_START_TIMEOUT_SECONDS):
-        try:
+        with suppress_codes(*DAEMON_ABSENT):
             # Port 0 means not bound yet: the daemon may still find that its gossip port is in use, and exit.
             if "gossip" not in (status := ask(STATUS({}))) or status["gossip"].get("port") != 0:
                 return
-        except LocalError as error:
-            if error.problem.code not in DAEMON_ABSENT:
-                raise
         if problem := manager.startup_failure():
             raise LocalError(problem.code, problem.message, problem.hint)
     message = f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s"

@@ -35,13 +35,14 @@ def show_routes(result: RouteList) -> None:
         "PATH": lambda row: _chain(row.get("path")),
         "BRIDGES": lambda row: _chain(row.get("bridges")),
         "STATE": "state",
-        "PARTS": "parts",
+        "PARTS": "parts",  # The subnets of a load-balanced prefix that use this route.
         "REASON": "rule",
     }
-    show_rows(result.get("routes", []), columns, ("PARTS", "BRIDGES", "PATH", "MESH"))
+    show_rows(result.get("routes", []), columns, optional=("PARTS", "BRIDGES", "PATH", "MESH"))
 
 
 def show_advertised(result: RouteList) -> None:
+    """Print the routes that this node advertises. BEHIND names the subnet router or exit node that originates one."""
     if rows := result.get("offers", []):
         columns = {"INTO": "mesh", "PREFIX": "prefix"}
         show_rows(rows, {**columns, "THROUGH": lambda row: _chain(row.get("path")), "BEHIND": "behind"})
@@ -110,7 +111,7 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
 
 
 def show_path_briefly(result: Trace) -> None:
-    """Like `show_path`, but without the explanations if a member is reached and nothing is unusual."""
+    """Like `show_path`, but prints only the path and its packet loss ("lost earlier") if nothing is unusual."""
     fields = path_fields(result)
     if result.get("reached") is True and fields["path"] and not (result.get("hint") or result.get("notes")):
         _show_destination(result)
@@ -136,7 +137,8 @@ def show_path(result: Trace) -> None:
         print_message(sanitise(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
         print_message(sanitise(cell_text(step, "rule")), "   ")
     if result.get("reached") is not True:
-        label = "not through the mesh" if steps and not steps[0].get("mesh") else "not reached"
+        bypasses_mesh = bool(steps) and not steps[0].get("mesh")
+        label = "not through the mesh" if bypasses_mesh else "not reached"
         print_message(sanitise(cell_text(result, "problem")), f"{label}: ")
     if result.get("hint"):
         print_labelled("hint", cell_text(result, "hint"), "cyan")
@@ -156,21 +158,23 @@ def _show_path_details(result: Trace) -> None:
 
 
 def show_allowed(result: Allowed) -> None:
-    """Print whether the access rules allow a connection, and why. Version 0 means that the mesh has no rules."""
+    """Print whether the access rules allow a connection, and why."""
     pair = f"{result['from']} to {result['to']}"
-    services_note = f"{result['from']} reaches {result['services']} there"
+    has_rules = bool(result["version"])
     label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
     if result.get("reason"):
         reason = f"because {result['reason']}"
-    elif not result["version"]:
+    elif not has_rules:
         reason = f"because {result['mesh']} has no rules"
     elif result["allowed"]:
         reason = f"by line {result['line']} of the rules: {sanitise(result['rule'])}"
     else:
         reason = "because no rule allows it"
     print_labelled(label, f"{pair}, {reason}", colour)
-    for note in (*result.get("notes", ()), *([services_note] if result["version"] else [])):
+    for note in result.get("notes", ()):
         print_labelled("note", note, "cyan")
+    if has_rules:
+        print_labelled("note", f"{result['from']} reaches {result['services']} there", "cyan")
 
 
 def _show_port_test(result: PortProbeResult) -> None:

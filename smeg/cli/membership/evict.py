@@ -56,18 +56,16 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     warn_of_losses(settings, mesh, node, yes)
     start = time.monotonic()
     result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
-    progress, seconds, wait_fields = None, 0.0, {}
-    if wait:
-        progress = _await_applied(settings, mesh, result.get("tunnels", ()), start)
-        seconds = time.monotonic() - start
-        wait_fields = {**(progress or {}), "seconds": round(seconds, 2)}
+    progress = _await_applied(settings, mesh, result.get("tunnels", ()), start) if wait else None
+    seconds = round(time.monotonic() - start, 2)
+    wait_fields = {**(progress or {}), "seconds": seconds} if wait else {}
     settings.show({**result, **wait_fields}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
     return UNHEALTHY if progress and progress["waiting"] else 0
 
 
 def _await_applied(settings: CliSettings, mesh: str, keys: Iterable[str], start: float) -> EvictionProgress | None:
-    """Poll until all members have removed their tunnels to these WireGuard keys, or until the timeout. Returns the last
-    progress report, or None if there are no keys."""
+    """Poll for one WireGuard key after another, until all members have removed their tunnels to it. Returns the
+    progress of the last key, or of the key that timed out. None if there are no keys."""
     deadline = start + settings.timeout_or(APPLY_TIMEOUT_SECONDS)
     progress = None
     for key in keys:
@@ -76,7 +74,7 @@ def _await_applied(settings: CliSettings, mesh: str, keys: Iterable[str], start:
             if not progress.get("waiting"):
                 break
         else:
-            break
+            return progress  # The deadline has passed.
     return progress
 
 
@@ -90,18 +88,21 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
         alternative = "`smeg-cli forget` removes offline members without cancelling tokens"
         report("hint", f"`smeg-cli invite` creates a new one; {alternative}")
     if progress is not None:
-        report("applied", f"after {round(seconds, 2):g} s by {names_of(progress['applied'])}")
+        report("applied", f"after {seconds:g} s by {names_of(progress['applied'])}")
         for kind, explanation in _WHY_NOT_APPLIED.items():
             if progress.get(kind):
                 report(kind, f"{names_of(progress[kind])} ({explanation})")
-    admitted = result.get("guests", [])
-    for stays, explanation in ((False, "by it, and removed with it"), (True, "by it, and still members")):
-        if names := names_of(row for row in admitted if row.get("stays") is stays):
-            report("admitted", f"{explanation}: {names}")
-    if any(row.get("stays") is True for row in admitted):
-        report("hint", f"`smeg-cli evict {mesh} {short_id(result, 'node')} --with-guests` removes them too")
+    _show_guests(mesh, result)
     for warning in result.get("warnings", ()):
         report_with_hint("warning", warning)
+
+
+def _show_guests(mesh: str, result: Evicted) -> None:
+    if removed := [row for row in result.get("guests", []) if row.get("stays") is False]:
+        report("admitted", f"by it, and removed with it: {names_of(removed)}")
+    if remaining := [row for row in result.get("guests", []) if row.get("stays") is True]:
+        report("admitted", f"by it, and still members: {names_of(remaining)}")
+        report("hint", f"`smeg-cli evict {mesh} {short_id(result, 'node')} --with-guests` removes them too")
 
 
 @click.command()

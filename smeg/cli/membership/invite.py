@@ -71,37 +71,42 @@ def invite(
 
     `smeg-cli list-tokens` lists the tokens, and `smeg-cli cancel-token ID` cancels one.
     """
+    sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
+    if as_code and any(source is not ParameterSource.DEFAULT for source in sources):
+        message = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
+        raise click.UsageError(message)
+    if qr and not as_code:
+        raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
     admission = AdmissionArguments(mesh=mesh, role=role, prefixes=list(prefixes), exit=exit_, tags=list(tags))
     if ephemeral:
         admission["ephemeral"] = True
     if via:
         admission["via"] = list(via)
     if as_code:
-        sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
-        if any(source is not ParameterSource.DEFAULT for source in sources):
-            message = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
-            raise click.UsageError(message)
-        _create_and_show_code(settings, admission, qr)
-        return
-    if qr:
-        raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
-    arguments: InviteRequest = {**admission, "uses": uses, "expires": expires}
-    if output is None:
-        token, token_id = new_token_with_id(settings.ask, arguments)
-        settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
-        if settings.machine_format is None:
-            _explain_token(mesh, token_id, uses, expires)
-            report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
-            report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
-        return
-    with new_file(output, PRIVATE) as write:
-        token, token_id = new_token_with_id(settings.ask, arguments)
-        write(f"{token}\n")
-    message = f"the token is in {output}; delete the file after use"
-    show_done(settings, {"file": str(output), "changed": True}, message)
+        _print_code(settings, admission, qr)
+    elif output is None:
+        _print_token(settings, {**admission, "uses": uses, "expires": expires})
+    else:
+        _write_token(settings, {**admission, "uses": uses, "expires": expires}, output)
+
+
+def _print_token(settings: CliSettings, request: InviteRequest) -> None:
+    token, token_id = new_token_with_id(settings.ask, request)
+    settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
     if settings.machine_format is None:
-        _explain_token(mesh, token_id, uses, expires)
-        report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(output.name)}` there")
+        _explain_token(request["mesh"], token_id, request["uses"], request["expires"])
+        report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
+        report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
+
+
+def _write_token(settings: CliSettings, request: InviteRequest, path: Path) -> None:
+    with new_file(path, PRIVATE) as write:
+        token, token_id = new_token_with_id(settings.ask, request)
+        write(f"{token}\n")
+    show_done(settings, {"file": str(path), "changed": True}, f"the token is in {path}; delete the file after use")
+    if settings.machine_format is None:
+        _explain_token(request["mesh"], token_id, request["uses"], request["expires"])
+        report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(path.name)}` there")
 
 
 def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> None:
@@ -112,7 +117,7 @@ def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> 
         report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
 
 
-def _create_and_show_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) -> None:
+def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) -> None:
     code = new_code(settings.ask, admission, settings.socket)
     settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
     if settings.machine_format is None:

@@ -12,8 +12,7 @@ import select
 import sys
 import termios
 import time
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack
 
 import click
 
@@ -25,7 +24,6 @@ from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.clock_check import TOLERATED_SKEW, clock_correction_hint, skew_text
 from smeg.commands.declaration import Ask
-from smeg.commands.members import MemberRow
 from smeg.commands.meshes import JOIN_MESH, OtherTags
 from smeg.config.foreign_files import detect_foreign_file
 from smeg.documents.pasted_tokens import extract_token, token_length
@@ -76,14 +74,6 @@ def read_invitation(source: str | None) -> str | Code:
     if source is not None and is_code(source) and ("@" in source or not os.path.exists(source)):
         return parse_code(source)
     return _read_token(source)
-
-
-def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
-    """Whether one of `members` has issued `code`, judging by the code's primary address. Its LAN address is ignored,
-    because many home networks use the same ones."""
-    others = [row for row in members if row.get("self") is not True]
-    endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
-    return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
 
 
 def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
@@ -154,32 +144,22 @@ def _reject_other_formats(subject: str, text: str) -> None:
 
 def _prompt() -> bytes:
     """Read pasted text, possibly of several lines, from the terminal without echo. None of it is left for the shell."""
-    with _terminal_without_echo() as terminal:
-        click.echo("Token: ", nl=False, err=True)
-        try:
-            return _read_pasted(terminal)
-        finally:
-            click.echo(err=True)
-
-
-@contextmanager
-def _terminal_without_echo() -> Iterator[int]:
-    """Yield the terminal's file descriptor with echo turned off. On exit, unread input is discarded."""
     try:
         terminal = os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY)
     except OSError:
         terminal = os.dup(sys.stdin.fileno())
-    try:
+    with ExitStack() as cleanup:
+        cleanup.callback(os.close, terminal)
         saved, attributes = termios.tcgetattr(terminal), termios.tcgetattr(terminal)
         # In canonical mode, the terminal would truncate a long token to 4095 characters.
         attributes[_LFLAG_INDEX] &= ~(termios.ECHO | termios.ICANON)
         termios.tcsetattr(terminal, termios.TCSADRAIN, attributes)
-        try:
-            yield terminal
-        finally:
-            termios.tcsetattr(terminal, termios.TCSAFLUSH, saved)
-    finally:
-        os.close(terminal)
+        cleanup.callback(termios.tcsetattr, terminal, termios.TCSAFLUSH, saved)  # Also discards unread input.
+        click.echo("Token: ", nl=False, err=True)
+        cleanup.callback(click.echo, err=True)
+        data = _read_pasted(terminal)
+        _discard_leftover_input(terminal)
+    return data
 
 
 def _read_pasted(terminal: int) -> bytes:
@@ -194,11 +174,13 @@ def _read_pasted(terminal: int) -> bytes:
         empty_line = not data.strip() and data.endswith((b"\n", b"\r"))
         if not chunk or _CONTROL_D in chunk or empty_line or _is_complete(data):
             break
+    return data.replace(_CONTROL_D, b"")
+
+
+def _discard_leftover_input(terminal: int) -> None:
     for _ in range(MAX_INPUT_BYTES // 4096):
-        # Text after the token must not reach the shell either.
         if not select.select([terminal], [], [], LEFTOVER_TIMEOUT)[0] or not os.read(terminal, 4096):
             break
-    return data.replace(_CONTROL_D, b"")
 
 
 def _is_complete(data: bytes) -> bool:

@@ -7,7 +7,7 @@ import time
 
 import click
 
-from smeg.cli.program import report
+from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
 from smeg.steps.removal_impact import removal_warnings
 
@@ -26,8 +26,7 @@ def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool
     """
     losses = removal_warnings(settings.ask, mesh, node)
     for loss in losses:
-        report("warning", str(loss.get("message")))
-        report("hint", str(loss.get("hint")))
+        report_with_hint("warning", loss)
     if losses and not yes and sys.stdin.isatty():
         report("hint", f"press Ctrl-C within {CANCEL_WINDOW_SECONDS:g} seconds to cancel")
         time.sleep(CANCEL_WINDOW_SECONDS)

@@ -37,10 +37,7 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     """
     deadline = time.monotonic() + settings.timeout_or(_TIMEOUT_SECONDS)
     if end_old:
-        rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "end_old": True}))
-        _await_old_key_revoked(settings, mesh, rotation, deadline)
-        message = f"the old address {rotation.get('former')} no longer works in {rotation.get('mesh')}"
-        show_done(settings, rotation, message)
+        _end_overlap(settings, mesh, deadline)
         return 0
     # Choose the members first: the rotation restarts this node's actors for the mesh, and so its failure detector.
     members = dict(list(_members_not_offline(settings, mesh).items())[:MAX_PINGED])
@@ -65,11 +62,14 @@ def _await_new_address(settings: CliSettings, rotation: Rotated, deadline: float
     raise LocalError("not-signed", message, "the key changes once it is signed; run this again to wait for it")
 
 
-def _await_old_key_revoked(settings: CliSettings, mesh: str, rotation: Rotated, deadline: float) -> None:
-    """Wait until this node has a certificate without its old key. Raises `LocalError`."""
+def _end_overlap(settings: CliSettings, mesh: str, deadline: float) -> None:
+    """Revoke the old key, and wait until this node has a certificate without it. Raises `LocalError`."""
+    rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "end_old": True}))
     for _ in poll_until(deadline):
         rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
         if not any(row.get("self") is True and "former_address" in row for row in rows):
+            message = f"the old address {rotation.get('former')} no longer works in {rotation.get('mesh')}"
+            show_done(settings, rotation, message)
             return
     message = f"{rotation.get('signer')} has not signed the revocation of the old key yet"
     hint = "the old key stops working once that is signed; run this again to wait for it"
@@ -106,7 +106,7 @@ def _show_rotation(result: Rotated, row: MeshRow, unreachable: list[str]) -> Non
     if row.get("role") != "client":
         note += f", with UDP port {row.get('port')}: open that port in your firewall, too"
     report("note", note)
-    if outdated := result.get("only_new"):
-        report("note", f"older versions of smegmesh do not reach the old address any more: {', '.join(outdated)}")
+    if older_members := ", ".join(result.get("only_new") or ()):  # They know only the new address.
+        report("note", f"older versions of smegmesh do not reach the old address any more: {older_members}")
     if unreachable:
         report("silent", f"{', '.join(unreachable)} did not answer; run `smeg-cli doctor` to find out why")

@@ -26,7 +26,7 @@ from smeg.local.codes.short_codes import Code
 from smeg.steps.inviting import CODE_TOKEN_SECONDS
 from smeg.steps.joining import join_arguments
 
-_TRANSIENT_CODES = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping", "daemon-not-running")
+_TRANSIENT_ERRORS = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping", "daemon-not-running")
 """The errors after which the same token may still work."""
 
 
@@ -49,7 +49,7 @@ def caching_token_on_failure(invitation: str | Code, arguments: JoinMeshRequest)
         yield
     except LocalError as error:
         problem = error.problem
-        if problem.code not in _TRANSIENT_CODES:
+        if problem.code not in _TRANSIENT_ERRORS:
             remove_cached_token(invitation)
             raise
         if not try_cache_token(invitation, arguments):
@@ -62,7 +62,7 @@ def caching_token_on_failure(invitation: str | Code, arguments: JoinMeshRequest)
 
 
 def try_cache_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
-    """Cache the token of a short code, and return whether that worked. The user still has any other token."""
+    """Cache the token of a short code. Returns whether it is cached now. A full token is skipped: the user has it."""
     if not isinstance(invitation, Code):
         return False
     try:

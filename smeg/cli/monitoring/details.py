@@ -101,10 +101,9 @@ def _member_fields(row: MemberRow) -> Fields:
     former = f"{row['former_address']} until {local_time(row.get('former_until'))}" if "former_address" in row else None
     services = (f"{each['name']} {each['port']}/{each['protocol']}" for each in row["services"])
     flags = (("this machine", row["self"]), ("leader", row["leader"]), ("ephemeral", row["ephemeral"]))
-    permissions = [
-        *(["be an exit node"] if row["rights"]["exit"] else []),
-        *map(_share_permission, row["rights"]["prefixes"]),
-    ]
+    subnets = ["any subnet" if prefix == "::/0" else prefix for prefix in row["rights"]["prefixes"]]
+    permissions = ["be an exit node"] if row["rights"]["exit"] else []
+    permissions += [f"share {subnet}" for subnet in subnets]
     return {
         "former address": former,
         "alias": row["alias"],
@@ -122,10 +121,6 @@ def _member_fields(row: MemberRow) -> Fields:
         "admitted by": row["admitted_by"]["name"] if row["admitted_by"] else None,
         "id": row["node"],
     }
-
-
-def _share_permission(prefix: str) -> str:
-    return "share any subnet" if prefix == "::/0" else f"share {prefix}"
 
 
 def _device_fields(row: DeviceRow) -> Fields:

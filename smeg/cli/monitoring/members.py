@@ -1,7 +1,8 @@
 """Implements `smeg-cli members`, which prints a table of a mesh's members and devices (`statics` in the JSON).
 
-It also formats the state of a member and the path to it for `show`, `why` and `ping`. A *quarantined* member has joined
-with an overused token.
+It also formats the state of a member and the path to it for `show`, `why` and `ping`. A row's `state` is the failure
+detector's verdict, or `quarantined` if the member joined with an overused token. Its `condition` is the same, except
+that it is `unreachable` if packets do not reach a live member. Its `presence` reduces this to online or offline.
 """
 
 from __future__ import annotations
@@ -167,7 +168,7 @@ def _preshared_key_age(row: MemberRow) -> str:
 def _path_words(row: PathFields) -> list[str]:
     path = row.get("path")
     # Without a handshake, it is not known yet whether the tunnel works. The responses of `why` lack this field.
-    lacks_handshake = row.get("handshake_age", 0) is None
+    lacks_handshake = "handshake_age" in row and row.get("handshake_age") is None
     if path is None or path == "self" or (path == "direct" and lacks_handshake):
         return []
     return [path, row["relay"]] if row.get("relay") else [path]

@@ -12,7 +12,7 @@ import click
 from smeg.cli.output import sanitise, show_table
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import with_settings
-from smeg.cli.settings import TABLE, CliSettings, write_json
+from smeg.cli.settings import TABLE, CliSettings
 from smeg.commands.members import MEMBERS
 from smeg.steps.member_query import search
 
@@ -32,10 +32,8 @@ def query_mesh(settings: CliSettings, mesh: str, expression: str) -> None:
     result = search(expression, settings.ask(MEMBERS({"mesh": mesh})).get("members", []))
     if settings.format == TABLE and not settings.json:
         _show_result(result)
-    elif settings.machine_format is not None:
-        settings.write(result)
     else:
-        write_json(result)
+        settings.write(result)
 
 
 def _show_result(result: Any) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import click
 
@@ -24,10 +24,20 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.meshes import MeshRow
 from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, ExitStatus, GossipStatus, Reloaded, Status
+from smeg.commands.values import ProblemRow
 from smeg.errors import LocalError
 
 _DEFAULT_ROUTE = "::/0"
 _ADDRESS_FIELDS = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
+_MESH_COLUMNS: dict[str, Cell[MeshRow]] = {
+    "NAME": "name",
+    "ID": lambda row: short_id(row, "id"),
+    "INTERFACE": "interface",
+    "ADDRESS": "address",
+    "MEMBERS": "members",
+    "ALIVE": "alive",
+    "STATE": "state",
+}
 
 
 @click.command()
@@ -66,31 +76,24 @@ def show_status(result: Status) -> None:
     head = [("state", "healthy" if result.get("healthy") is True else "not healthy"), *labelled_fields(result, "name")]
     mesh_fields, daemon_fields = list(_mesh_fields(result, is_terminal)), list(_daemon_fields(result, is_terminal))
     show_fields([*head, *mesh_fields, *daemon_fields] if is_terminal else [*head, *daemon_fields, *mesh_fields])
-    problems, notes = result.get("problems", []), result.get("notes", [])
-    for entries, label, colour in ((problems, "problem", "red"), (notes, "note", "yellow")):
-        for problem in entries:
-            code = f" [{problem['code']}]" if problem.get("code") else ""
-            print_labelled(label, cell_text(problem, "message") + code, colour)
-            if problem.get("hint"):
-                print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
-    if not is_terminal and (rows := result.get("meshes", [])):
+    _show_problems(result.get("problems", []), "problem", "red")
+    _show_problems(result.get("notes", []), "note", "yellow")
+    if not is_terminal and (meshes := result.get("meshes", [])):
         click.echo()
-        columns: dict[str, Cell[MeshRow]] = {
-            "NAME": "name",
-            "ID": lambda row: short_id(row, "id"),
-            "INTERFACE": "interface",
-            "ADDRESS": "address",
-            "MEMBERS": "members",
-            "ALIVE": "alive",
-            "STATE": "state",
-        }
-        if any(row.get("via") for row in rows):
-            columns["VIA"] = relay_names
-        show_rows(rows, columns)
+        has_relays = any(row.get("via") for row in meshes)
+        show_rows(meshes, {**_MESH_COLUMNS, "VIA": relay_names} if has_relays else _MESH_COLUMNS)
     failing = [row for row in result.get("actors", []) if row.get("state") != "running" or row.get("last_error")]
     if failing:
         click.echo()
         show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
+
+
+def _show_problems(problems: Sequence[ProblemRow], label: str, colour: str) -> None:
+    for problem in problems:
+        code = f" [{problem['code']}]" if problem.get("code") else ""
+        print_labelled(label, cell_text(problem, "message") + code, colour)
+        if problem.get("hint"):
+            print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
 
 
 def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:

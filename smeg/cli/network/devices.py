@@ -1,6 +1,7 @@
 """Implements `smeg-cli device`, which manages phones and other plain WireGuard clients that run no daemon.
 
-A device's "file" is its wg-quick configuration. An optional second file connects to a backup peer (`--spare`).
+A device's "file" is its wg-quick configuration. An optional second file connects to a "spare" peer, for failover.
+A shared subnet may also be "mapped" to another prefix by 1:1 NAT; the option `--networks` calls that prefix a range.
 """
 
 from __future__ import annotations
@@ -131,33 +132,23 @@ def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: A
     if no_spare and spare:
         raise click.UsageError("give either --spare or --no-spare")
     options["name"] = own_device_name(settings.ask, options["mesh"], options["name"])
-    if spare is None and not no_spare:
+    if no_spare:
+        spare = ""  # This removes the spare peer.
+    elif spare is None:
         current = settings.ask(PREPARE_DEVICE({"mesh": options["mesh"], "name": options["name"], "renew": True}))
         spare = current["spare_id"] or None
-    _issue_files(settings, is_renewal=True, spare="" if no_spare else spare, **options)
+    _issue_files(settings, is_renewal=True, spare=spare, **options)
 
 
 def _issue_files(
-    settings: CliSettings,
-    *,
-    is_renewal: bool,
-    output: Path | None,
-    qr: bool,
-    public_key: str | None,
-    **click_values: object,
+    settings: CliSettings, *, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **values: object
 ) -> None:
     """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
-    options = _device_options(click_values)
-    has_backup, is_text_output = bool(options.get("spare")), settings.machine_format is None
+    options = _device_options(values)
+    has_spare, is_text_output = bool(options.get("spare")), settings.machine_format is None
     prints_files = output is None and is_text_output
-    if qr and public_key is not None:
-        reason = "the WireGuard apps cannot import a QR code without a private key"
-        raise click.UsageError(f"{reason}: leave out --qr or --public-key")
-    if has_backup and prints_files and not (qr or sys.stdout.isatty()):
-        reason = "a spare peer means two files, which do not fit into one pipe"
-        raise click.UsageError(f"{reason}: add --output FILE or --qr")
-    as_qr = qr or (prints_files and public_key is None and sys.stdout.isatty())
-    paths = _output_paths(output, has_backup)
+    as_qr = _choose_qr(qr=qr, prints_files=prints_files, has_private_key=public_key is None, has_spare=has_spare)
+    paths = _output_paths(output, has_spare)
     reported: list[str] = []
 
     def warn(warnings: list[str]) -> None:
@@ -184,6 +175,17 @@ def _issue_files(
         _show_import_hints(files, options["mesh"], paths, as_qr)
 
 
+def _choose_qr(*, qr: bool, prints_files: bool, has_private_key: bool, has_spare: bool) -> bool:
+    """Whether to show QR codes: with --qr, or by default on a terminal. Raises `UsageError` for conflicting options."""
+    if qr and not has_private_key:
+        reason = "the WireGuard apps cannot import a QR code without a private key"
+        raise click.UsageError(f"{reason}: leave out --qr or --public-key")
+    if has_spare and prints_files and not (qr or sys.stdout.isatty()):
+        reason = "a spare peer means two files, which do not fit into one pipe"
+        raise click.UsageError(f"{reason}: add --output FILE or --qr")
+    return qr or (prints_files and has_private_key and sys.stdout.isatty())
+
+
 def _device_options(values: Mapping[str, object]) -> DeviceOptions:
     """Convert click's values, which have the names of the fields. Options that were not given are dropped."""
     if values["expires"] == NEVER:
@@ -199,12 +201,12 @@ def _warn_and_confirm(warnings: list[str], may_prompt: bool) -> None:
         click.confirm("Continue anyway?", abort=True, err=True)
 
 
-def _output_paths(output: Path | None, has_backup: bool) -> list[Path]:
-    """The files to write. The apps name a tunnel after its file, so the backup's name is cut to their length limit."""
+def _output_paths(output: Path | None, has_spare: bool) -> list[Path]:
+    """The files to write. The apps name a tunnel after its file, so the spare's name is cut to their length limit."""
     if output is None:
         return []
-    backup = output.parent / f"{output.stem[: MAX_TUNNEL_NAME - len(BACKUP_SUFFIX)]}{BACKUP_SUFFIX}{output.suffix}"
-    return [output, backup] if has_backup else [output]
+    spare = output.parent / f"{output.stem[: MAX_TUNNEL_NAME - len(BACKUP_SUFFIX)]}{BACKUP_SUFFIX}{output.suffix}"
+    return [output, spare] if has_spare else [output]
 
 
 def _texts_by_heading(files: NewFiles) -> dict[str, str]:

@@ -7,7 +7,7 @@ A member has an FQDN such as `web.home.smeg` and, unless that is ambiguous, the 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 
 from smeg.answers.names.short_names import NOTE_CODES
@@ -15,7 +15,7 @@ from smeg.answers.shared.wording import first_few
 from smeg.cli.settings import DaemonClient
 from smeg.commands.members import MEMBERS
 from smeg.commands.names import LIST_NAMES, NameList
-from smeg.commands.node import STATUS
+from smeg.commands.node import STATUS, Status
 from smeg.config.configuration import Config
 from smeg.edges.dns.host_resolver import HOSTS_FILE
 from smeg.edges.dns.resolved import is_system_resolver
@@ -51,13 +51,18 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
         if any(note["code"] == RESOLVED_FALLBACK.code for note in status.get("notes", [])):
             config = replace(config, hosts_file=config.hosts_file or HOSTS_FILE)
         missing_fqdns, missing_short = _missing_names(config, fqdns.values(), short_names)
-        if not (missing_fqdns or missing_short) or (missing_fqdns and time.monotonic() >= fqdn_deadline):
+        fqdns_timed_out = bool(missing_fqdns) and time.monotonic() >= fqdn_deadline
+        if fqdns_timed_out or not (missing_fqdns or missing_short):
             break
+    return _hints(status, pending={name: fqdns[name] for name in missing_short if fqdns[name] not in missing_fqdns})
+
+
+def _hints(status: Status, pending: Mapping[str, str]) -> list[str]:
+    """`pending` maps the short names that do not resolve yet to their FQDNs, which do."""
     relevant_codes = (*NOTE_CODES, RESOLVED_FALLBACK.code)
     hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in relevant_codes]
-    if pending := [name for name in missing_short if fqdns[name] not in missing_fqdns]:
-        alternatives = first_few(fqdns[name] for name in pending)
-        hints.append(f"there is no short name for {first_few(pending)} yet: use {alternatives}")
+    if pending:
+        hints.append(f"there is no short name for {first_few(pending)} yet: use {first_few(pending.values())}")
     return hints
 
 

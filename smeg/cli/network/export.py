@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from contextlib import nullcontext
 from pathlib import Path
 
 import click
@@ -65,7 +64,7 @@ def export(
     `smeg-cli device add NAME`, whose devices also get DNS, their own IPv4 address, and exit nodes.
     """
     if static is not None:
-        _export_device(settings, mesh, static, expires, dns, output, qr)
+        _export_device(settings, mesh, static, expires=expires, dns=dns, output=output, qr=qr)
         return
     if expires is not None or dns or qr:
         raise click.UsageError("--expires, --dns and --qr need --static NAME")
@@ -86,17 +85,18 @@ def _export_device(
 ) -> None:
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
-    with new_file(output, PRIVATE) if output is not None else nullcontext() as write:
-        device, text = add_static_client(settings.ask, mesh, name, expires, dns)
-        if write is not None:
+    if output is not None:
+        with new_file(output, PRIVATE) as write:
+            device, text = add_static_client(settings.ask, mesh, name, expires, dns)
             write(text)
-    if write is not None:
         message = f"{name} is now in {mesh}; its configuration is in {output}"
         show_done(settings, {**device, "file": str(output)}, message)
-    elif settings.machine_format is not None:
-        settings.write({**device, "configuration": text})
-    elif not qr:
-        click.echo(text, nl=False)
+    else:
+        device, text = add_static_client(settings.ask, mesh, name, expires, dns)
+        if settings.machine_format is not None:
+            settings.write({**device, "configuration": text})
+        elif not qr:
+            click.echo(text, nl=False)
     if qr and settings.machine_format is None:
         print_qr_code(text)
         report("hint", "the code contains the private key: anyone who scans it can connect as this device")
@@ -121,7 +121,7 @@ def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
     path = load_config(config_file).state_dir / "meshes" / mesh / "wireguard.key"
     hint = "run this as root, and give the configuration file of smeg-node with --config"
     try:
-        key = Secret(as_owner(path, lambda: read_secret(path).reveal(), bytes))
+        key = Secret(as_owner(path, lambda: read_secret(path).reveal(), result=bytes))
     except (LocalError, OSError) as error:
         reason = error.problem.message if isinstance(error, LocalError) else error.strerror or str(error)
         raise LocalError("key-unreadable", f"cannot read {path}: {reason}", hint) from None

@@ -33,24 +33,26 @@ def warn_of_kill_switch() -> None:
 
 def stop_using_exit(config_file: Path | None) -> bool:
     """Remove the kill switch, and save a runtime override so that the next daemon uses no exit node. Returns whether
-    anything changed. Raises `LocalError`."""
+    the exit node settings changed. Raises `LocalError`."""
     config = load_config(config_file)
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
         raise LocalError("needs-root", message, "run this as root")
-    return as_owner(config.state_dir, lambda: _turn_off(config), bool)
+    return as_owner(config.state_dir, lambda: _turn_off(config), result=bool)
 
 
 def _turn_off(config: Config) -> bool:
     state_folder = config.state_dir
     refuse_links(state_folder)
     before = read_exit_override(state_folder)
-    write_exit_override(state_folder, after := ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE))
-    remove_file(state_folder / LIFTED_FILE)
+    # The next daemon's key `exitUse` is not known here, so a wildcard turns off whichever exit node it names.
+    after = ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE)
+    write_exit_override(state_folder, after)
+    remove_file(state_folder / LIFTED_FILE)  # The nftables table that `down --direct` has set aside for `up`.
     remove_kill_switch(state_folder)
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force
 
 
 def remove_kill_switch_as_owner(state_folder: Path) -> None:
     """Remove the kill switch until smeg-node runs again, acting as the state folder's owner. Raises `LocalError`."""
-    as_owner(state_folder, lambda: remove_kill_switch(state_folder), object)
+    as_owner(state_folder, lambda: remove_kill_switch(state_folder), result=object)

@@ -60,7 +60,9 @@ def share(
     """
     is_interactive = not yes and settings.machine_format is None and all(map(os.isatty, (0, 1, 2)))
     warn = partial(_warn_and_confirm, is_interactive)
-    result = share_network(settings.ask, net, site, translate, mapped_subnet or "", both_ways, warn)
+    result = share_network(
+        settings.ask, net, site, translate=translate, mapped_subnet=mapped_subnet or "", both_ways=both_ways, warn=warn
+    )
     undo = f"smeg-cli unshare {net}"
     settings.show({**result, "undo": undo}, lambda _: _show_shared(result, undo))
     return UNHEALTHY if result["problems"] else 0
@@ -84,7 +86,7 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
     if not result["shares"]:
         report("note", "the setting is saved, but the members cannot reach the subnet yet")
     for row in result["shares"]:
-        if result["warnings"]:
+        if result["warnings"]:  # Then the members may not reach the subnet, so do not claim that they do.
             also = f", mapped to {row['range']}" if row["range"] else ""
             report("done", f"this machine shares {row['network']} in {row['mesh']}{also}")
             continue

@@ -37,7 +37,7 @@ from smeg.steps.remote.new_machine import NewMachine
 
 _MAX_PARALLEL = 16
 _Results = dict[str, Mapping[str, object]]
-"""The fields for --json, by host."""
+"""The fields for --json, by host: those of `AddJob.run`, or `error`, or none for a host that was left unchanged."""
 
 
 @click.command()
@@ -93,12 +93,13 @@ def add(
         needs_setup = needs_up(settings, local, mesh)
         target_mesh = None if needs_setup else mesh_to_add_to(local, mesh or only_mesh(local))
         new_machines = {}
-        for host in results:
+        for host, destination in destinations.items():
             try:
-                new_machines[host] = _prepare(builds, host, destinations[host], keys, connections)
+                new_machines[host] = _prepare(builds, host, destination, keys, connections)
             except SmegError as error:
                 results[host] = _report_failure(host, error)
-        if len(new_machines) == len(results):
+        all_prepared = new_machines.keys() == destinations.keys()
+        if all_prepared:
             if target_mesh is None:
                 bring_up(settings, mesh)
                 target_mesh = mesh_to_add_to(local, mesh or only_mesh(local))
@@ -114,7 +115,7 @@ def add(
             report("note", "no machine was changed")
     if settings.machine_format is not None:
         rows = [{"host": host, "changed": False, **fields} for host, fields in results.items()]
-        changed = (needs_setup and target_mesh is not None) or any(row["changed"] for row in rows)
+        changed = (needs_setup and all_prepared) or any(row["changed"] for row in rows)
         settings.write({"mesh": target_mesh, "hosts": rows, "changed": changed})
     return FAILED if any("error" in fields for fields in results.values()) else 0
 

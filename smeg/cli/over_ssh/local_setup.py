@@ -19,11 +19,10 @@ from smeg.errors import LocalError
 
 
 def needs_up(settings: CliSettings, local: DaemonClient, name: str | None) -> bool:
-    """Whether smeg-node is not running, or has no mesh and was not evicted. Changes nothing, but raises early for
-    errors that `bring_up` would run into, such as missing root privileges or an invalid `name`."""
+    """Whether `bring_up` is needed: smeg-node is not running, or has no mesh and was not evicted. If so, raises early
+    if root privileges are missing or `name` is invalid. `local` asks the daemon of `settings`, with its own timeout."""
     try:
-        if local.ask(LIST_MESHES({})).get("meshes"):
-            return False
+        meshes = local.ask(LIST_MESHES({})).get("meshes")
     except LocalError as error:
         if error.problem.code != "daemon-not-running" or settings.socket is not None:
             raise
@@ -31,7 +30,7 @@ def needs_up(settings: CliSettings, local: DaemonClient, name: str | None) -> bo
             hint = "run this command with sudo to start smeg-node"
             raise LocalError(error.problem.code, error.problem.message, hint) from None
     else:
-        if eviction_message(settings):
+        if meshes or eviction_message(settings):
             return False
     if name is not None:
         validate_name(name)
@@ -50,6 +49,6 @@ def bring_up(settings: CliSettings, name: str | None) -> None:
         name = None
     else:
         check_not_evicted(settings)
-    membership = find_or_create_mesh(settings, name and label_or_text(name), None)
+    membership = find_or_create_mesh(settings, name=None if name is None else label_or_text(name), deadline=None)
     if membership.get("did") == "made":
         report("step", f"this machine had no mesh, so it has created the mesh {membership['mesh']['name']}")

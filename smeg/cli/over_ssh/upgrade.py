@@ -18,7 +18,7 @@ from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.members import IDENTIFY, MEMBERS, MemberList, MemberRow
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.settings import Setting
-from smeg.errors import LocalError, SmegError
+from smeg.errors import SmegError, suppress_codes
 from smeg.steps.redaction import problem_fields
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.member_logins import MemberLogins
@@ -99,7 +99,6 @@ def _report_advice(states: Set[object], zone: str) -> None:
 
 
 def _split_port(text: str) -> tuple[str, int | None]:
-    """Split `MEMBER[:PORT]`."""
     name, colon, port = text.partition(":")
     if not colon:
         return name, None
@@ -109,29 +108,29 @@ def _split_port(text: str) -> tuple[str, int | None]:
 
 
 def _reject_former_names(local: DaemonClient, member_list: MemberList, texts: Sequence[str]) -> None:
-    """Raise `LocalError` if a text matches as an id prefix, but is the name of a former member. Only the daemon knows
-    those names: its `identify` command fails for them."""
+    """Keep the name of a former member from being taken for another member's id prefix. Only the daemon knows those
+    names, so it is asked about each id prefix, and raises `LocalError` for such a name."""
     for text in texts:
         if find_members(member_list["members"], [text])[0]["node"].startswith(text.lower()):
-            try:
+            with suppress_codes("unknown-command"):
                 local.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
-            except LocalError as error:
-                if error.problem.code != "unknown-command":
-                    raise
 
 
 def _upgrade_sequentially(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:
     """Upgrade each member, print the outcome, and yield its fields for --json. A dry run continues after a failure."""
-    after_failure: Outcome | None = None
+    failed_at: str | None = None
     for member in members:
         name = member["name"]
         row = {"name": name, "node": member["node"]}
         try:
-            outcome = after_failure or upgrader.upgrade(member, partial(common.report_progress, name))
+            if failed_at is None or upgrader.dry_run:
+                outcome = upgrader.upgrade(member, partial(common.report_progress, name))
+            else:
+                outcome = Outcome("untouched", f"the upgrade has stopped at {failed_at}")
         except SmegError as error:
             common.report_failure(name, error.problem)
             yield {**row, **Outcome("failed", error.problem.message)._asdict(), "error": problem_fields(error.problem)}
-            after_failure = None if upgrader.dry_run else Outcome("untouched", f"the upgrade has stopped at {name}")
+            failed_at = name
         except KeyboardInterrupt:
             if not upgrader.dry_run:
                 report("note", AUTO_ROLLBACK_NOTE)

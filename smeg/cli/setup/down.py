@@ -31,7 +31,7 @@ from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.processes import arguments_of, path_option, ssh_login
 from smeg.edges.system.service import NAME, executable_path
 from smeg.edges.system.writable import can_write
-from smeg.errors import LocalError
+from smeg.errors import LocalError, suppress_codes
 from smeg.replacing import replace
 from smeg.steps.configuring import load_config
 from smeg.steps.dependents import dependency_warnings
@@ -61,7 +61,10 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
         raise click.UsageError(f"this command is only for the smeg-node at {SOCKET}")
     require_root("disconnect this machine")
     config, was_down = load_config(None), is_down()
-    meshes = _running_meshes(settings)
+    meshes: list[MeshRow] = []
+    with suppress_codes("daemon-not-running", DOWN):
+        meshes = settings.ask(LIST_MESHES({}))["meshes"]
+        _check_restartable()
     member_lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
     _check_not_ephemeral(member_lists)
     warnings = [sentence for member_list in member_lists for sentence in dependency_warnings(member_list)]
@@ -69,7 +72,8 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
         report("warning", warning)
     if not yes and _is_login_through_mesh(member_lists):
         _confirm_losing_login(settings)
-    if not (direct or keep_block or was_down) and _is_kill_switch_enabled(config):
+    lifts_kill_switch = direct or not (keep_block or was_down)
+    if lifts_kill_switch and not direct and _is_kill_switch_enabled(config):
         _confirm_lifting_kill_switch(settings)
     # Stopping the daemon may drop this ssh session, which must not interrupt the remaining steps.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
@@ -78,8 +82,12 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     changed = not was_down
     if keep_block:
         changed |= _rearm_kill_switch(config)
-    elif direct or not was_down:
-        changed |= as_owner(config.state_dir, lambda: lift_kill_switch(config.state_dir), bool)
+    elif lifts_kill_switch:
+        changed |= as_owner(config.state_dir, lambda: lift_kill_switch(config.state_dir), result=bool)
+    _report_down(settings, config, changed=changed, warnings=warnings)
+
+
+def _report_down(settings: CliSettings, config: Config, changed: bool, warnings: list[str]) -> None:
     blocked = _is_kill_switch_enabled(config) and is_kill_switch_active()
     result = {"down": True, "changed": changed, "blocked": blocked, "dependents": warnings}
     show_done(settings, result, "this machine is down, and stays a member; `smeg-cli up` connects it again")
@@ -104,27 +112,16 @@ def _rearm_kill_switch(config: Config) -> bool:
     """Restore a kill switch that `down` has lifted. Returns whether there was one. Raises `LocalError` if its nftables
     table cannot be loaded."""
     folder = config.state_dir
-    changed = as_owner(folder, lambda: restore_kill_switch(folder), bool)
+    changed = as_owner(folder, lambda: restore_kill_switch(folder), result=bool)
     try:
-        as_owner(folder, lambda: restore_routing(config), object)
+        as_owner(folder, lambda: restore_routing(config), result=object)
     except LocalError as error:
         report("warning", f"the kill switch's routing rules are incomplete: {error.problem.message}")
     return changed
 
 
-def _running_meshes(settings: CliSettings) -> list[MeshRow]:
-    """The daemon's meshes; empty if it is not running. Raises `LocalError` if `up` could not start it again."""
-    try:
-        meshes = settings.ask(LIST_MESHES({}))["meshes"]
-    except LocalError as error:
-        if error.problem.code not in ("daemon-not-running", DOWN):
-            raise
-        return []
-    _check_restartable()
-    return meshes
-
-
 def _check_restartable() -> None:
+    """Raise `LocalError` if `up` could not start the running daemon again."""
     pid = listener_at(SOCKET).pid
     if not pid or any(Path(word).name == NAME for word in arguments_of(1)):
         raise LocalError("not-the-service", "smeg-node is the main process of a container", "stop the container")
@@ -142,7 +139,7 @@ def _check_not_ephemeral(member_lists: list[MemberList]) -> None:
 
 
 def _is_login_through_mesh(member_lists: list[MemberList]) -> bool:
-    """Whether either end of the user's ssh connection is a mesh address."""
+    """Whether either end of the user's ssh connection is the mesh address of a member or of a device (`statics`)."""
     if (login := ssh_login()) is None:
         return False
     in_mesh = {str(each.address) for each in ipv4_addresses() if each.in_mesh}
@@ -162,7 +159,7 @@ def _is_kill_switch_enabled(config: Config) -> bool:
             return False
         return not replace(config, exit=read_exit_override(folder)).exit_in_force.or_direct
 
-    return as_owner(folder, read, bool)
+    return as_owner(folder, read, result=bool)
 
 
 def _confirm_losing_login(settings: CliSettings) -> None:
@@ -200,7 +197,7 @@ def _write_marker() -> None:
             ensure_private_folder(marker.parent)
         write_file(marker, _MARKER_TEXT, 0o644)
 
-    as_owner(marker.parent, write, object)
+    as_owner(marker.parent, write, result=object)
 
 
 def _stop_daemon(meshes: list[MeshRow]) -> None:

@@ -8,18 +8,18 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
 from smeg.cli.membership import token_cache
-from smeg.cli.membership.join import has_inviter, report_clock_skew
+from smeg.cli.membership.join import report_clock_skew
 from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
 from smeg.cli.parameters import eviction_message
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import LIST_TOKENS
-from smeg.commands.members import MEMBERS
+from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, JoinMeshRequest, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import InMesh
@@ -45,20 +45,12 @@ _T = TypeVar("_T")
 def join(settings: CliSettings, invitation: str | Code, deadline: float | None) -> dict[str, Any]:
     """Join a mesh. If the code is used up, but its issuer is alive in a mesh of this node, return that mesh.
 
-    While no member responds, this retries until the monotonic time `deadline`. With None, it tries once.
+    While no member responds, this retries until the monotonic time `deadline`. With None, it retries only while the
+    daemon is still starting the mesh.
     """
-
-    def request_or_joined_mesh() -> JoinMeshRequest | str:
-        try:
-            return token_cache.join_request_for(settings.ask, invitation)
-        except LocalError as error:
-            is_used_code = error.problem.code in ("code-over", "code-unanswered")
-            if is_used_code and isinstance(invitation, Code) and (name := _mesh_of_inviter(settings, invitation)):
-                return name
-            raise
-
-    request = _retry(request_or_joined_mesh, ("code-unanswered",), deadline or 0.0)
-    if isinstance(request, str):  # The name of the mesh that this node has already joined with the code.
+    attempt = partial(_request_or_joined_mesh, settings, invitation)
+    request = _retry(attempt, ("code-unanswered",), deadline or time.monotonic())
+    if isinstance(request, str):
         return find_or_create_mesh(settings, name=request, deadline=deadline)
 
     def send_join() -> dict[str, Any]:
@@ -78,6 +70,17 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
         token_cache.remove_cached_token(invitation)
     report_clock_skew(request["token"])
     return {**membership, "left": left}
+
+
+def _request_or_joined_mesh(settings: CliSettings, invitation: str | Code) -> JoinMeshRequest | str:
+    """The request to join, or the name of the mesh that this node has already joined with this code."""
+    try:
+        return token_cache.join_request_for(settings.ask, invitation)
+    except LocalError as error:
+        is_used_code = error.problem.code in ("code-over", "code-unanswered")
+        if is_used_code and isinstance(invitation, Code) and (name := _mesh_of_inviter(settings, invitation)):
+            return name
+        raise
 
 
 def _retry(attempt: Callable[[], _T], transient_codes: Collection[str], deadline: float) -> _T:
@@ -116,8 +119,8 @@ def _await_configured_join(settings: CliSettings, deadline: float | None) -> boo
 def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[dict[str, Any]]:
     """Leave the empty meshes that have the name of the token's mesh, and return them.
 
-    `up` creates such a mesh if it is run without a code by mistake. Empty means no other member, no device, and no
-    valid token except those behind short codes.
+    `up` creates such a mesh if it is run without a code by mistake. Empty means no other member, no device
+    (`statics`), and no valid token except those behind short codes.
     """
     invitation = read_token(token)
     left = []
@@ -144,6 +147,14 @@ def _mesh_of_inviter(settings: CliSettings, code: Code) -> str | None:
                 if not has_inviter(code, (row for row in rows if row.get("state") == "unknown")):
                     break
     return None
+
+
+def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
+    """Whether one of `members` has issued `code`, judging by the code's primary address. Its LAN address is ignored,
+    because many home networks use the same ones."""
+    others = [row for row in members if row.get("self") is not True]
+    endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
+    return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
 
 
 def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float | None) -> dict[str, Any]:

@@ -112,12 +112,11 @@ def up(
     options = {"name": name, "role": role, "publicEndpoint": public_endpoint}
     config_values = {key: value for key, value in options.items() if value is not None}
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
-    if settings.control_socket == SOCKET and is_down():
+    if was_down := settings.control_socket == SOCKET and is_down():
         # Imported late: it loads pyroute2, which is slow.
         from smeg.cli.setup.down import undo_down
 
         undo_down()
-        no_invite = True
     service = start_daemon(settings, config_values)
     if code_or_token is None:
         membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
@@ -143,6 +142,7 @@ def up(
     await_own_name(settings, mesh_id)
     dns_name_of = dns_names(settings, mesh_id)
     address_of = _other_members(settings, mesh_id) if dns_name_of else {}
+    wants_invite = not (no_invite or was_down)
     result = {
         **membership,
         **service,
@@ -153,7 +153,7 @@ def up(
         "reached_as": [dns_name_of.get(address_of.get(each, ""), each) for each in reached],
         "silent": unreachable,  # The members that did not reply.
         "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if is_isolated else [],
-        **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
+        **(_next_steps(settings, mesh_id) if wants_invite else _without_code(settings)),
         "namesake": _name_conflict(settings),  # Another member has this name.
         "name_hints": name_hints,
         "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),  # Only the LAN can connect.
@@ -161,7 +161,7 @@ def up(
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],  # Meshes without other members.
         "viewer": _user_needing_sudo(),  # Who could be given read-only access.
     }
-    settings.show(result, partial(_show_result, wants_invite=not no_invite, ask=settings.ask))
+    settings.show(result, partial(_show_result, wants_invite=wants_invite, ask=settings.ask))
     return UNHEALTHY if is_isolated else 0
 
 
@@ -208,7 +208,8 @@ def _check_ipv6(is_running: bool) -> None:
     if state == "on" or any(ipv6_state(interface) == "on" for interface in mesh_interfaces()):
         return
     config = load_config(None)
-    if config.has_interfaces and (is_running or state == "absent" or not any(config.state_dir.glob("meshes/*"))):
+    may_be_enabled_later = not is_running and state != "absent" and any(config.state_dir.glob("meshes/*"))
+    if config.has_interfaces and not may_be_enabled_later:
         problem = no_ipv6_problem(is_absent=state == "absent")
         raise LocalError(problem.code, problem.message, problem.hint)
 
@@ -312,11 +313,7 @@ def _show_membership(result: Mapping[str, Any]) -> None:
 
 def _show_hints(result: Mapping[str, Any], ask: Ask) -> None:
     report_other_tags(str(result["mesh"]["name"]), result.get("other_tags"), ask)
-    if result["confined"]:
-        report("hint", sanitise(result["confined"]))
-    if result["namesake"]:
-        report("hint", result["namesake"])
-    for hint in result["name_hints"]:
+    for hint in filter(None, (result["confined"], result["namesake"], *result["name_hints"])):
         report("hint", sanitise(hint))
     for mesh_left in result["left"]:
         keys = f"; its keys are kept in {mesh_left['keys']}" if mesh_left.get("keys") else ""
