@@ -37,9 +37,11 @@ MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
 
 
 def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
-    """The annex bodies, by label, for everything in the message except the routes."""
+    """By label, the bodies with this node's IPv4 host number, its shared subnets, the seconds for which it has held
+    disputed addresses (`seniority`), its upstream exit nodes (`chain`), and the prefixes that it cannot forward to."""
     bodies = {
         ipv4.LABEL: ipv4.body(advertised.number) if advertised.number else b"",
+        # Even an empty list of subnets asks all members to have IPv4 addresses.
         shares.LABEL: shares.body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
         seniority.LABEL: seniority.body(advertised.held_for),
         exit_chains.LABEL: exit_chains.body(advertised.chain),
@@ -77,8 +79,7 @@ class OwnAnnexes:
 
     def merge_replica(self, message: m.FactsChanged, now: float) -> bool:
         """Merge this node's annexes from the replica. Returns whether any is newer than what this daemon has signed."""
-        before = self._replicated
-        self._replicated = message.facts.annexes.get(self._node, {})
+        before, self._replicated = self._replicated, message.facts.annexes.get(self._node, {})
         if self._writer is None or self._replicated is before:
             return False
         has_newer = self._writer.merge(self._replicated.values())
@@ -111,24 +112,24 @@ class OwnAnnexes:
 
     @property
     def has_unsigned_bodies(self) -> bool:
-        """Whether the next `sign_if_changed` has to sign a body that was `set`."""
-        writer = self._writer
-        if writer is None or self.next_revision_at() is None:
+        """Whether the next `sign_changes` has to sign a body that was `set`."""
+        if self._writer is None or self.next_revision_at() is None:
             return False
-        return any(body != writer.body(label) for label, body in self._bodies.items())
+        return any(body != self._writer.body(label) for label, body in self._bodies.items())
 
     def next_revision_at(self) -> float | None:
-        """When to call `sign_if_changed`. None if nothing has changed."""
-        return self._publish_at if self.has_changes and self._routing_state is not None else None
+        """When to call `sign_changes`. None if nothing has changed, or before `begin` and `set_advertisements`."""
+        is_ready = self._writer is not None and self._routing_state is not None
+        return self._publish_at if is_ready and self.has_changes else None
 
-    def sign_if_changed(self, now: float) -> tuple[bytes, ...]:
+    def sign_changes(self, now: float) -> tuple[bytes, ...]:
+        """Sign the annexes that differ from the newest ones. Call this only when `next_revision_at` has come."""
         advertised = self._routing_state
         assert self._writer is not None and advertised is not None
         self.has_changes = False
         bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
-        chosen = select_advertisements(
-            self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_LIVE_ANNEXES - len(bodies)
-        )
+        routes, certificates_of_bridges = advertised.advertisements, advertised.foreign_proofs
+        chosen = select_advertisements(self._mesh, routes, certificates_of_bridges, MAX_LIVE_ANNEXES - len(bodies))
         self._left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
         documents = self._writer.sign_changes(bodies)
@@ -162,11 +163,10 @@ class AnnexWriter:
         return not any(annex.body for annex in self._newest.values())
 
     def body(self, label: str) -> bytes:
-        annex = self._newest.get(label)
-        return annex.body if annex is not None else b""
+        return self._newest[label].body if label in self._newest else b""
 
     def merge(self, annexes: Iterable[Annex]) -> bool:
-        """Add existing annexes of this node. Returns whether any of them replaced an older one."""
+        """Add existing annexes of this node. Returns whether any has a new label, or replaces an older one."""
         has_newer = False
         for annex in annexes:
             newest = self._newest.get(annex.label)
@@ -180,15 +180,14 @@ class AnnexWriter:
         """Sign annexes and tombstones so that exactly `bodies` are in effect. Publish the result in its order."""
         assert len(bodies) <= MAX_LIVE_ANNEXES
         wanted = self._filter_valid(bodies)
-        tombstones = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
-        newly_withdrawn = [label for label, annex in self._newest.items() if label not in wanted and annex.body]
-        documents = [self._sign(label, b"") for label in sorted(newly_withdrawn)]
-        rewrite_all = len(tombstones) + len(newly_withdrawn) > MAX_TOMBSTONES
+        unwanted = sorted(self._newest.keys() - wanted.keys())
+        documents = [self._sign(label, b"") for label in unwanted if self.body(label)]
+        rewrite_all = len(unwanted) > MAX_TOMBSTONES
         if rewrite_all:
             # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
             # after the annexes that are written here.
             self._record.raise_floor(self._record.counter + 1)
-            for label in (*tombstones, *newly_withdrawn):
+            for label in unwanted:
                 del self._newest[label]
         for label, body in wanted.items():
             if rewrite_all or self.body(label) != body:

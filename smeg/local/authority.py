@@ -8,8 +8,8 @@ with the root key, if it has that. A `seed` is an Ed25519 secret key, and `wall`
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection
-from ipaddress import IPv4Network
+from collections.abc import Callable, Collection, Iterable
+from ipaddress import IPv4Network, IPv6Network
 
 from smeg import messages as m
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
@@ -69,15 +69,16 @@ def create_mesh(
     admin_certificate = new_admin(root, node_key(admin), wall, grant)
     mesh, node = mesh_id(node_key(root)), node_key(identity)
     proof = prove_keys(mesh, node, wireguard, curve)
-    own = new_node(admin_certificate, admin, node, x25519_public(wireguard), x25519_public(curve), wall, grant, proof)
+    public_keys = x25519_public(wireguard), x25519_public(curve)
+    own = new_node(admin_certificate, admin, node, *public_keys, serial=wall, grant=grant, proof=proof)
     return StoredMesh(
-        mesh,
-        name,
-        node_key(root),
-        interface,
-        port,
-        wireguard,
-        (admin_certificate.raw, own.raw),
+        id=mesh,
+        name=name,
+        root=node_key(root),
+        interface=interface,
+        listen_port=port,
+        wireguard=wireguard,
+        admission=(admin_certificate.raw, own.raw),
         root_seed=root,
         admin_seed=admin,
     )
@@ -141,10 +142,9 @@ class Authority:
     def _admin_key(self) -> tuple[AdminCertificate, Secret] | None:
         """The dedicated admin key or the identity key with its certificate, if either is that of an admin."""
         seeds = [seed for seed in (self._stored.admin_seed, self._identity) if seed is not None]
-        certificates = list(self._admins or ())
-        if self._admins is None:
-            own = map(self._verifier.read, self._stored.admission)
-            certificates = [parsed for parsed in own if isinstance(parsed, AdminCertificate)]
+        on_disk = map(self._verifier.read, self._stored.admission)
+        documents: Iterable[object] = on_disk if self._admins is None else self._admins
+        certificates = [each for each in documents if isinstance(each, AdminCertificate)]
         for seed in seeds:
             key = node_key(seed)
             # The newest certificate is valid for longest.
@@ -171,44 +171,46 @@ class Authority:
         admin's certificate, then the invitation. Raises `LocalError`."""
         admin, seed = self.admin()
         check_clock(self._wall())
-        uses, lifetime = arguments.get("uses", 1), arguments.get("expires", TOKEN_HOURS * 3600)
-        role = Role(arguments.get("role", "peer"))
-        try:
-            prefixes = tuple(map(ipv4.read, arguments.get("prefixes", ())))
-        except ValueError as error:
-            raise LocalError("bad-argument", f"cannot create the invitation: {error}", _SEE_HELP) from error
+        role, prefixes = Role(arguments.get("role", "peer")), _parse_prefixes(arguments.get("prefixes", ()))
         via = _bootstrap_addresses(arguments.get("via", ()), contacts)
-        if not via and not any(contact.endpoints for contact in contacts):
-            message = "this node does not know an address where others can reach it"
-            raise LocalError("no-endpoint", message, "set publicEndpoint in the configuration")
         if len(prefixes) > MAX_PREFIXES:
             raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
+        expires, is_ephemeral = self._latest_expiry(admin), arguments.get("ephemeral", False)
+        grant = Grant(role, prefixes, exit=arguments.get("exit", False), expires=expires, ephemeral=is_ephemeral)
+        token_key, uses = new_secret(self._entropy), arguments.get("uses", 1)
+        deadline = min(self._wall() + arguments.get("expires", TOKEN_HOURS * 3600), expires)
+        key, serial, term = node_key(token_key), self._wall(), CERTIFICATE_LIFETIME
+        invite = new_invite(admin.document, seed, key, serial, uses=uses, deadline=deadline, grant=grant, term=term)
+        token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)
+        return token, (admin.document.raw, invite.raw)
+
+    def _latest_expiry(self, admin: AdminCertificate) -> int:
         # The certificate of the root key never expires, so the lifetime needs its own cap.
         expires = min(admin.grant.expires, self._wall() + ADMIN_CERTIFICATE_LIFETIME)
         if expires <= self._wall():
             hint = "run `smeg-cli admin add` again on the node with the root key"
             raise LocalError("admin-expired", "the admin certificate of this node has expired", hint)
-        grant = Grant(role, prefixes, arguments.get("exit", False), expires, arguments.get("ephemeral", False))
-        token_key = new_secret(self._entropy)
-        deadline = min(self._wall() + lifetime, expires)
-        invite = new_invite(
-            admin.document, seed, node_key(token_key), self._wall(), uses, deadline, grant, CERTIFICATE_LIFETIME
-        )
-        token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)
-        return token, (admin.document.raw, invite.raw)
+        return expires
+
+
+def _parse_prefixes(texts: Collection[str]) -> tuple[IPv6Network, ...]:
+    try:
+        return tuple(map(ipv4.read, texts))
+    except ValueError as error:
+        raise LocalError("bad-argument", f"cannot create the invitation: {error}", _SEE_HELP) from error
 
 
 def _bootstrap_addresses(texts: Collection[str], contacts: tuple[Contact, ...]) -> tuple[Endpoint, ...]:
     """Parse the addresses of `invite --via`. The default port is that of most contacts. Raises `LocalError`."""
     if len(texts) > MAX_BOOTSTRAP_ENDPOINTS:
         raise LocalError("bad-argument", f"a token can name at most {MAX_BOOTSTRAP_ENDPOINTS} places", _SEE_HELP)
+    if not texts and not any(contact.endpoints for contact in contacts):
+        message = "this node does not know an address where others can reach it"
+        raise LocalError("no-endpoint", message, "set publicEndpoint in the configuration")
     ports = Counter(contact.endpoints[0].port for contact in contacts if contact.endpoints)
     default_port = max(ports, key=ports.__getitem__, default=DEFAULT_GOSSIP_PORT)
-    addresses = []
-    for text in texts:
-        try:
-            address = public_endpoint(text)
-        except ValueError as error:
-            raise LocalError("bad-argument", f"via: {error}", "give HOST or HOST:PORT") from error
-        addresses.append(Endpoint(address.host, address.port or default_port))
-    return tuple(dict.fromkeys(addresses))
+    try:
+        addresses = [public_endpoint(text) for text in texts]
+    except ValueError as error:
+        raise LocalError("bad-argument", f"via: {error}", "give HOST or HOST:PORT") from error
+    return tuple(dict.fromkeys(Endpoint(each.host, each.port or default_port) for each in addresses))

@@ -12,7 +12,8 @@ the user gets the error. If the store does not respond, the request is repeated,
 The mesh's files (keys and local state) change one at a time, so timers that change them wait (`is_writing_files`).
 Commands wait until all earlier changes have completed (`blocks_commands`).
 
-Annexes and most fields of this node's record need no `Change` of their own: `publisher.py` commits those.
+Annexes, the signed documents that a node publishes beside its record, and most fields of that record need no `Change`
+of their own: `publisher.py` commits those.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class Change(Struct, Generic[R], frozen=True, kw_only=True):
     files: StoredMesh | None = None
     """The new contents of the mesh's files."""
     response: R | None = None
-    """The result of the command. None if another actor reports the success."""
+    """The result of the command. A change that is written may have None, if another actor reports the success."""
     waits_for_annexes: bool = False
     """Whether the command has changed an annex. Then the response is sent when the next annexes are on disk."""
     retry: bool = False
@@ -105,29 +106,32 @@ class Committer:
 
     def commit_annexes(self, documents: tuple[bytes, ...], blocks_commands: bool = True) -> None:
         """Commit the next annexes, and reply to the commands that wait for them."""
-        self._add(Change(documents=documents, retry=True, blocks_commands=blocks_commands), self._replies_after_annexes)
-        self._replies_after_annexes = []
+        change: Change[None] = Change(documents=documents, retry=True, blocks_commands=blocks_commands)
+        self._add(change, self._take_replies_after_annexes())
 
     def reply_without_annexes(self) -> None:
         """Reply to the commands that wait for the next annexes, because the annexes on disk are up to date."""
-        self._ready_replies += self._replies_after_annexes
-        self._replies_after_annexes = []
+        self._ready_replies += self._take_replies_after_annexes()
+
+    def _take_replies_after_annexes(self) -> list[m.Reply]:
+        replies, self._replies_after_annexes = self._replies_after_annexes, []
+        return replies
 
     def _add(self, change: Change[Any], replies: list[m.Reply]) -> None:
         if change.files is None and not change.documents:
-            self._ready_replies += self._hold_for_annexes(change, replies)
+            self._ready_replies += self._complete(change, replies)
             return
         self._last_number += 1
         self._pending[self._last_number] = _PendingChange(change, self.stored, replies)
         if change.files is not None:
             self.stored = change.files
 
-    def _hold_for_annexes(self, change: Change[Any], replies: list[m.Reply]) -> list[m.Reply]:
-        """Defer the replies of a saved change if it waits for annexes. Returns the replies to send now."""
+    def _complete(self, change: Change[Any], replies: list[m.Reply]) -> list[m.Reply]:
+        """Return the replies to send now. If the change waits for annexes, keep them instead, and hasten the annexes by
+        retrying the failed writes, which have to succeed first."""
         if not change.waits_for_annexes:
             return replies
         self._replies_after_annexes += replies
-        # The next annexes wait until the failed changes are written, so these are repeated now.
         for pending in self._pending.values():
             if pending.failure is not None:
                 pending.send_at = 0.0
@@ -144,12 +148,11 @@ class Committer:
         return out
 
     def _store_request(self, number: int, pending: _PendingChange) -> m.SaveMesh | m.SaveOwn:
-        documents = pending.change.documents
         if pending.change.files is None:
-            return m.SaveOwn(self.stored.id, documents, number)
+            return m.SaveOwn(self.stored.id, pending.change.documents, number)
         forget_root = pending.files_before.root_seed is not None and self.stored.root_seed is None
         # A repeated change writes the current files, so that it does not undo a later change.
-        return m.SaveMesh(replace(self.stored, documents=documents), number, forget_root)
+        return m.SaveMesh(replace(self.stored, documents=pending.change.documents), number, forget_root)
 
     def saved(self, number: int, now: float) -> list[Message]:
         """Publish a change that the store has written. A change that was repeated may get several responses."""
@@ -157,7 +160,7 @@ class Committer:
         if pending is None:
             return []
         documents = pending.change.documents
-        replies = self._hold_for_annexes(pending.change, [each for each in pending.replies if each.result is not None])
+        replies = self._complete(pending.change, [each for each in pending.replies if each.result is not None])
         follow_ups = pending.change.on_saved(now)
         if not documents:
             return [*follow_ups, *replies]
@@ -188,9 +191,7 @@ class Committer:
 
     def _postpone(self, pending: _PendingChange, problem: Problem) -> list[Message]:
         """Keep a failed change for `act` to retry, and report the error to the waiting users now."""
-        waiting = [*pending.replies, *self._replies_after_annexes]
-        self._replies_after_annexes = []
-        pending.replies = []
-        pending.failure = problem
+        waiting = [*pending.replies, *self._take_replies_after_annexes()]
+        pending.replies, pending.failure = [], problem
         hint = f"{problem.hint}; smeg-node then completes this by itself"
         return [m.Reply(reply.request_id, problem=replace(problem, hint=hint)) for reply in waiting]

@@ -29,6 +29,8 @@ MAX_WAITING = 256
 
 
 class CommandQueue:
+    """`behaviours` has this node's background tasks in the mesh, and the objects that handle commands."""
+
     def __init__(self, behaviours: Behaviours) -> None:
         self._behaviours = behaviours
         self._context = behaviours.context
@@ -43,11 +45,12 @@ class CommandQueue:
 
     def poll_next_due(self, schedule: Schedule) -> bool:
         """Whether to call `run_next` now. An inactive node does not wait, because it refuses every request."""
-        context = self._context
-        if not self._waiting or (context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule)):
+        if not self._waiting:
             return False
-        # Always true. Asking the schedule makes it run `act` again, for the next request.
-        return schedule.is_due(schedule.now)
+        if self._context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule):
+            return False
+        schedule.acted = True  # The caller's `act` then runs again, for the next request.
+        return True
 
     def _has_to_wait(self, request: m.Request, schedule: Schedule) -> bool:
         if self._context.has_pending_change(schedule.now):
@@ -62,14 +65,14 @@ class CommandQueue:
             return [m.Reply(request.request_id, problem=error.problem)]
 
     def _run(self, request: m.Request, now: float) -> list[Message]:
-        lifecycle, committer = self._context.lifecycle, self._context.committer
+        behaviours, lifecycle, committer = self._behaviours, self._context.lifecycle, self._context.committer
         if not lifecycle.active:
             raise LocalError("mesh-not-ready", f"{committer.stored.name} is {lifecycle.state.value}", "try again soon")
         command = find(request.command, request.arguments)
-        if "documents" in command.requires and self._context.directory.is_catching_up:
+        needs_initial_sync = "documents" in command.requires
+        if needs_initial_sync and self._context.directory.is_catching_up:
             message = f"this node is still receiving the documents of {committer.stored.name}"
             raise LocalError("mesh-not-ready", message, "try again in a few seconds")
-        behaviours = self._behaviours
         # These two commands talk to other members, and send their own replies.
         if command is TEST_PORTS:
             return behaviours.role.test_ports(request, now)

@@ -1,5 +1,6 @@
 """Schedules a joining node's requests to the bootstrap peers (contacts) of its token: whom to ask, when to retransmit,
-and when to give up. A contact is identified by the public key of its gossip socket (ZeroMQ CURVE)."""
+and when to give up. A contact is identified by the public key of its gossip socket (ZeroMQ CURVE). A token may also
+have bootstrap addresses without a key (`via`), at which further contacts are discovered."""
 
 from __future__ import annotations
 
@@ -66,23 +67,25 @@ class ContactAttempts:
     def poll_send(self, schedule: Schedule) -> bool:
         """Advance the timers. Returns whether to send the request to `contact` now."""
         now = schedule.now
-        if self.exhausted or schedule.is_due(self._give_up_at):
-            self.exhausted = True
-            return False
-        if not self._contacts:
+        self.exhausted = self.exhausted or schedule.is_due(self._give_up_at)
+        if self.exhausted or not self._contacts:
             return False
         if schedule.is_due(self._next_contact_at):
-            timed_out = self.contact
-            for endpoint in timed_out.dial_endpoints:
-                self._failures.setdefault(endpoint, "no answer")
-            self._advance_contact(now)
-            if timed_out.curve == self.contact.curve and now + CONTACT_TIMEOUT > self._give_up_at:
-                self._next_contact_at = self._give_up_at
+            self._time_out_contact(now)
         if not schedule.is_due(self._send_at):
             return False
         self._send_at = now + self._repeat_interval
-        self._repeat_interval = max(self._repeat_interval, min(2 * self._repeat_interval, CONTACT_TIMEOUT))
+        if self._repeat_interval < CONTACT_TIMEOUT:  # A slow link may have set a longer one.
+            self._repeat_interval = min(2 * self._repeat_interval, CONTACT_TIMEOUT)
         return True
+
+    def _time_out_contact(self, now: float) -> None:
+        for endpoint in self.contact.dial_endpoints:
+            self._failures.setdefault(endpoint, "no answer")
+        timed_out = self.contact.curve
+        self._advance_contact(now)
+        if self.contact.curve == timed_out:  # There is no other contact to ask.
+            self._next_contact_at = min(self._next_contact_at, self._give_up_at)
 
     def ask_again(self, now: float) -> None:
         self._send_at = now
@@ -129,21 +132,23 @@ class ContactAttempts:
         failures = {**self._failures, **bootstrap_failures}
         reasons |= {str(at): reason for at, reason in failures.items() if at not in unanswered_endpoints}
         tried = ", ".join(f"{endpoints} ({reason})" for endpoints, reason in reasons.items())
+        message = f"no member of {self._token.name} answered: {tried or 'the token has no address'}"
+        return Problem("no-answer", message, self._hint(was_connected=bool(unanswered)))
+
+    def _hint(self, was_connected: bool) -> str:
+        retry = "try again in a minute, and see what `smeg-cli status` says"
+        if was_connected:
+            return f"that machine may be busy, or no longer in the mesh: {retry} there"
+        if self._handshake_timed_out:
+            return f"it may be busy: {retry} on that machine"
         hint = f"check that smeg-node is running there and that its gossip port is open{self._ports_to_open()}"
         if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
-            hint = f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
-        if unanswered:
-            hint = (
-                "that machine may be busy, or no longer in the mesh: try again in a minute, and see what "
-                "`smeg-cli status` says there"
-            )
-        elif self._handshake_timed_out:
-            hint = "it may be busy: try again in a minute, and see what `smeg-cli status` says on that machine"
-        message = f"no member of {self._token.name} answered: {tried or 'the token has no address'}"
-        return Problem("no-answer", message, hint)
+            return f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
+        return hint
 
     def _ports_to_open(self) -> str:
-        """A clause with the ports that the first contact must allow. A short code reveals its WireGuard port."""
+        """A clause with the ports that the first contact must allow. Its WireGuard port is known only if the user has
+        typed an invitation code in place of a token: that code names the endpoint `found`."""
         if not self._contacts or not (contact := self._contacts[0]).endpoints:
             return ""
         wireguard_port = contact.found.port if contact.found else DEFAULT_WIREGUARD_PORT

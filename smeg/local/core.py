@@ -2,12 +2,14 @@
 
 `Mesh` is a sans-I/O state machine (`smeg.core`) over the states in `lifecycle.py`. It emits `MeshStarted` when the node
 is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to join.
+
+Each background task is a `Behaviour`. The `Committer` writes changes to disk before they are gossiped. The `Publisher`
+signs this node's record and its annexes, the documents that it publishes beside the record.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from math import inf
 from random import Random
 
 from smeg import messages as m
@@ -66,10 +68,12 @@ class Mesh(Scheduled):
         self._origin = origin
         self._token = token
         self._handshake: JoinHandshake | None = None
-        self._join_began_at = inf
+        """Exists exactly while the state is `JOINING`."""
+        self._join_began_at: float | None = None
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first connection attempt, if they arrive before the WireGuard interface is ready."""
         self._activate_at = 0.0
+        """When `State.SYNCING` ends. A node that resumes a mesh does not wait."""
         self._last_facts: m.FactsChanged | None = None
 
         self._introduction = Introduction(context.directory.own)
@@ -118,14 +122,7 @@ class Mesh(Scheduled):
             case _, m.Published():
                 self._committer.published(message.number)
             case _, m.FactsChanged():
-                # The state derived from the mesh's documents. Also deliver its changed parts, like `MembersChanged`.
-                before, self._last_facts = self._last_facts, message
-                out: list[Message] = []
-                for part in message.with_new_parts(before):
-                    self._update(part, now)
-                    if isinstance(part, m.MembersChanged):
-                        out += self._members_changed(part, now)
-                return out
+                return self._facts_changed(message, now)
             case _, m.Request():
                 return self._requests.add(message)
             case _:
@@ -140,6 +137,16 @@ class Mesh(Scheduled):
         self._publisher.update(message, now)
         for behaviour in self._behaviours.in_order:
             behaviour.update(message, now)
+
+    def _facts_changed(self, message: m.FactsChanged, now: float) -> list[Message]:
+        """Deliver the state derived from the mesh's documents, and its changed parts, such as `MembersChanged`."""
+        before, self._last_facts = self._last_facts, message
+        out: list[Message] = []
+        for part in message.with_new_parts(before):
+            self._update(part, now)
+            if isinstance(part, m.MembersChanged):
+                out += self._members_changed(part, now)
+        return out
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
         if self._behaviours.alarms.removed and self._lifecycle.is_member:
@@ -159,18 +166,17 @@ class Mesh(Scheduled):
         return directory.own in directory.members if self._origin is Origin.FOUNDED else not directory.is_alone()
 
     def act(self, schedule: Schedule) -> list[Message]:
-        lifecycle = self._lifecycle
         out = self._advance(schedule)
-        if lifecycle.active:
+        if self._lifecycle.active:
             for behaviour in self._behaviours.in_order:
                 out += self._background.run(behaviour.act, schedule)
         # Run one command per call, so that the background tasks react to it before anything is published.
         if self._requests.poll_next_due(schedule):
             return out + self._requests.run_next(schedule.now)
-        if lifecycle.state is State.STOPPED:
+        if self._lifecycle.state is State.STOPPED:
             return out
         # A member publishes its documents even while it still waits for the other members' records.
-        if lifecycle.is_member:
+        if self._lifecycle.is_member:
             out += self._background.run(self._publish, schedule)
         return out + self._committer.act(schedule)
 
@@ -255,7 +261,7 @@ class Mesh(Scheduled):
         writer = self._new_writer(result.certified)
         _set_first_expiry(writer, result.certified.admitted_at)
         if result.earlier_counter:
-            # Invalidate everything that this node published in its earlier membership.
+            # Invalidate what this node published in its earlier membership: annexes below the `floor` are void.
             writer.raise_counter(result.earlier_counter)
             writer.raise_floor(result.earlier_counter + 1)
         self._publisher.begin(writer, (), now)
@@ -272,9 +278,9 @@ class Mesh(Scheduled):
         self._behaviours.presence.begin(now)
         self._behaviours.role.update_record()
         writer, stored = self._publisher.writer, self._committer.stored
-        record_on_disk = writer.record
-        if record_on_disk is None or not self._publisher.paused:
-            writer.sign_if_changed()
+        # After a restore from a backup, signing is paused until this node has learned its newest record from others.
+        may_sign = writer.record is None or not self._publisher.paused
+        is_record_new = may_sign and writer.sign_if_changed() is not None
         documents = (*stored.admission, *rules, self._publisher.record.raw)
 
         # A full disk must not stop a mesh that worked before. If the record is new, the write is repeated until it
@@ -284,10 +290,9 @@ class Mesh(Scheduled):
                 return [m.Publish(stored.id, documents), *self._first_record_saved(now)]
             return self._stop(problem)
 
-        retry = self._origin is Origin.RESUMED and writer.record is not record_on_disk
-        self._committer.commit(
-            Change(files=stored, documents=documents, retry=retry, on_saved=self._first_record_saved, on_failed=failed)
-        )
+        retry, saved = self._origin is Origin.RESUMED and is_record_new, self._first_record_saved
+        self._committer.commit(Change(files=stored, documents=documents, retry=retry, on_saved=saved, on_failed=failed))
+        # Report the endpoints, if any, that the user typed as part of an invitation code.
         return self._behaviours.contacts.report_code_endpoints()
 
     def _first_record_saved(self, now: float) -> list[Message]:
@@ -298,8 +303,8 @@ class Mesh(Scheduled):
         # Members on disk know this node, and anti-entropy brings what it has missed. A full state transfer to each of
         # thousands of nodes that start at once would move gigabytes.
         if self._context.directory.is_alone():
-            just_joined = self._origin is Origin.JOINED
-            self._introduction.begin(now, just_joined, join_seconds=now - self._join_began_at)
+            join_seconds = now - self._join_began_at if self._join_began_at is not None else 0.0
+            self._introduction.begin(now, just_joined=self._origin is Origin.JOINED, join_seconds=join_seconds)
         out: list[Message] = [m.MayAdmit(self._context.mesh, self._publisher.record.credential)]
         if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
             out += self._stop(self._behaviours.alarms.why_removed())
@@ -323,6 +328,6 @@ class Mesh(Scheduled):
 
 
 def _set_first_expiry(writer: OwnRecordWriter, time: int) -> None:
-    """Set the expiry of an ephemeral member's first record. `time` is in Unix seconds."""
+    """Set the expiry of an ephemeral member's first record, but no tally (count of token uses). `time` is Unix time."""
     if writer.certified.grant.ephemeral:
         writer.set_expiry_and_tally(time + EPHEMERAL_LEASE_SECONDS)

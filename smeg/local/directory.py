@@ -100,7 +100,7 @@ class MemberDirectory:
                 found[certified.joined_with].add(certified.node)
         return found
 
-    def uses(self) -> dict[bytes, int]:
+    def use_counts(self) -> dict[bytes, int]:
         """For each invitation, how many nodes have ever joined with it."""
         users, counted = self.users_by_invite(), uses_by_invite(self._credentials.values(), self._tallies)
         return {
@@ -164,7 +164,7 @@ class MemberDirectory:
         records = (record for key, record in self._records.items() if key not in self.members)
         return {name for each in records for name in (each.name, each.profile.alias)} | self.former_members.names()
 
-    def outdated(self) -> list[str]:
+    def outdated_names(self) -> list[str]:
         """The names of members that run release 0.1 or 1.1, which drop a member when its certificate expires."""
         return [member.record.name for member in self.members.values() if not member.record.presence_report]
 
@@ -196,7 +196,7 @@ class MemberDirectory:
         issuers = self.issuers.items()
         return frozenset(key for key, each in issuers if isinstance(each, AdminCertificate) and each.key == admin.key)
 
-    def holder(self, admin: AdminCertificate) -> Member | None:
+    def member_of(self, admin: AdminCertificate) -> Member | None:
         """The member that holds the key of this admin; None if no member does."""
         all_members = self.all_members()
         if admin.key in all_members:
@@ -208,7 +208,7 @@ class MemberDirectory:
 
     def admin_nodes(self) -> list[NodeKey]:
         """The nodes that are admins, the longest-serving first."""
-        return list(dict.fromkeys(holder.key for holder in map(self.holder, self.admins) if holder is not None))
+        return list(dict.fromkeys(each.key for each in map(self.member_of, self.admins) if each is not None))
 
     def first_admin_up(self) -> NodeKey | None:
         """The longest-serving admin that is up. It does the work that only one admin has to do."""
@@ -217,5 +217,5 @@ class MemberDirectory:
     def founder(self) -> NodeKey | None:
         """The node that created the mesh, if it is still an admin and a member."""
         # Only the founder's admin key differs from its node key.
-        holders = ((admin, self.holder(admin)) for admin in self.admins)
+        holders = ((admin, self.member_of(admin)) for admin in self.admins)
         return next((holder.key for admin, holder in holders if holder is not None and holder.key != admin.key), None)

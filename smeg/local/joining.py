@@ -8,7 +8,8 @@
 5. The joiner requests all documents of the mesh from the same contact (`contacts.py`).
 
 Gossip then spreads the joiner's record, and both ends of each tunnel configure WireGuard. The command does not wait for
-a WireGuard handshake, so it may return a moment before the tunnels work.
+a WireGuard handshake, so it may return a moment before the tunnels work. `join_again` handles the same command on a
+node that is a member already.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from smeg.documents.certificates import Certificate, Countersignature, Grant, ne
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, possession_proof, x25519_public
 from smeg.documents.records import CertifiedNode, Record
-from smeg.documents.removes import AdminDocument, Leave, Remove, SettingPart
+from smeg.documents.removes import Leave, Remove, SettingPart
 from smeg.documents.signing import Document
 from smeg.documents.tokens import MAX_CONTACTS, Contact, Token, read_token
 from smeg.documents.verifier import Verifier
@@ -71,6 +72,26 @@ class JoinResult(Struct, frozen=True):
     """The highest document sequence number from an earlier membership of this node; 0 if there was none."""
 
 
+class _Serials:
+    """Chooses the serial of the joiner's certificate, and higher ones after refusals."""
+
+    def __init__(self, wall: int) -> None:
+        self.current = wall
+        self._guesses = iter([wall + step for step in SERIAL_STEPS])
+        self._limit = wall + SERIAL_STEPS[-1]
+        self._above_removal: int | None = None
+
+    def note_removal(self, removal: Remove) -> None:
+        """A leave or an eviction has ended an earlier membership. The contact sends it before it refuses."""
+        if removal.serial <= self._limit:
+            self._above_removal = removal.serial + 1
+
+    def take_next(self) -> int | None:
+        """None if there is nothing left to try."""
+        serial, self._above_removal = self._above_removal, None
+        return serial if serial is not None else next(self._guesses, None)
+
+
 class JoinHandshake:
     """Asks contacts for admission with the permissions in `grant`, until `result` or `problem` is set. `wall` is in
     Unix seconds."""
@@ -85,11 +106,7 @@ class JoinHandshake:
         self._search = BootstrapSearch(token, x25519_public(keys.curve), verifier, now)
         term = token.invite.term
         self._grant = replace(grant, expires=min(grant.expires, wall + term)) if term else grant
-        self._serial = wall
-        self._serials_to_try = iter([wall + step for step in SERIAL_STEPS])
-        self._highest_serial = wall + SERIAL_STEPS[-1]
-        self._ended_serial: int | None = None
-        """The serial under which an earlier membership ended. The contact sends it before it refuses."""
+        self._serials = _Serials(wall)
         self.certificate = self._new_certificate()
         self._received_certificates: dict[bytes, Certificate] = {}
         self._rules: list[bytes] = []
@@ -99,7 +116,8 @@ class JoinHandshake:
         keys, token = self._keys, self._token
         proof = prove_keys(token.mesh, keys.node, keys.wireguard, keys.curve)
         public = x25519_public(keys.wireguard), x25519_public(keys.curve)
-        return new_node(token.invite.document, token.seed, keys.node, *public, self._serial, self._grant, proof)
+        serial, grant = self._serials.current, self._grant
+        return new_node(token.invite.document, token.seed, keys.node, *public, serial=serial, grant=grant, proof=proof)
 
     def poll(self, schedule: Schedule) -> list[Message]:
         if self.result is not None or self.problem is not None:
@@ -158,39 +176,30 @@ class JoinHandshake:
     def _handle_refusal(self, refusal: Problem, now: float) -> None:
         if refusal.code in TRY_ANOTHER_CONTACT:
             self._attempts.skip_contact(refusal.message, now)
-        elif refusal.code in SERIAL_TOO_LOW and (serial := self._take_next_serial()) is not None:
-            # A slow contact was asked about the same certificate more than once, and refuses it each time.
-            if serial > self._serial:
-                self._serial = serial
-                self.certificate = self._new_certificate()
-                self._attempts.ask_again(now)
-        else:
+            return
+        serial = self._serials.take_next() if refusal.code in SERIAL_TOO_LOW else None
+        if serial is None:
             hint = refusal.hint or "ask an admin of the mesh for a new token"
             self.problem = Problem(refusal.code, f"the mesh refused: {refusal.message}", hint)
-
-    def _take_next_serial(self) -> int | None:
-        """The serial for a new certificate after a refusal. None if there is nothing left to try."""
-        ended, self._ended_serial = self._ended_serial, None
-        return ended + 1 if ended is not None else next(self._serials_to_try, None)
+        elif serial > self._serials.current:  # A slow contact may refuse an earlier certificate more than once.
+            self._serials.current = serial
+            self.certificate = self._new_certificate()
+            self._attempts.ask_again(now)
 
     def _add_document(self, raw: bytes) -> None:
         parsed = self._verifier.read(raw)
-        if isinstance(parsed, SettingPart):
+        if isinstance(parsed, Certificate):
+            self._received_certificates[parsed.document.hash] = parsed
+        elif isinstance(parsed, SettingPart):
             # The only setting that a contact sends is the access rules.
             admin = self._received_certificates.get(parsed.by)
             self._rules += [admin.document.raw, raw] if admin is not None else [raw]
-        elif isinstance(parsed, Remove) and parsed.serial <= self._highest_serial:
-            # A leave or an eviction has ended an earlier membership.
-            self._ended_serial = parsed.serial
-        match parsed:
-            case Record() | Leave() | Annex():
-                own = self._keys.node
-                if parsed.node == own and self._verifier.signed(parsed, own):
-                    self._earlier_counter = max(self._earlier_counter, parsed.counter)
-            case AdminDocument():
-                pass
-            case _:
-                self._received_certificates[parsed.document.hash] = parsed
+        elif isinstance(parsed, Remove):
+            self._serials.note_removal(parsed)
+        # A node's record, its leave and its annexes (further documents beside the record) share one counter.
+        own = self._keys.node
+        if isinstance(parsed, Record | Leave | Annex) and parsed.node == own and self._verifier.signed(parsed, own):
+            self._earlier_counter = max(self._earlier_counter, parsed.counter)
 
     def _finish_if_countersigned(self) -> None:
         """Set `result` if a countersignature has arrived, and all certificates on which it depends."""

@@ -1,6 +1,9 @@
 """Handles `leave-mesh`, and lists what the mesh would lose if a member left, was evicted or stopped being an admin.
 
 A leave is a signed document. The node stops the mesh shortly after that document is saved and sent.
+
+An admin changes a member's permissions by *offering* a new certificate, which the member then *adopts*. The offer ends
+when the admin leaves. The mesh's *root key* is the only key that can add admins.
 """
 
 from __future__ import annotations
@@ -9,6 +12,7 @@ from smeg import messages as m
 from smeg.commands.meshes import LEAVE_MESH, REMOVAL_LOSSES, LeftMesh, Losses, LossesRequest
 from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
+from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem
 from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.authority import Authority
@@ -37,8 +41,7 @@ class LeaveCommands:
         self._stop_at: float | None = None
 
     def poll_must_wait(self, schedule: Schedule) -> bool:
-        """Whether a queued leave has to wait. The first call starts the timeout. Certificates that an admin offers to
-        members are withdrawn when the admin leaves."""
+        """Start the timeout of a queued leave if necessary, and return whether it still waits for adoptions."""
         if self._wait_deadline is None:
             self._wait_deadline = schedule.now + WAIT_FOR_OFFERS
         members = self._renewer.members_with_old_permissions()
@@ -71,34 +74,37 @@ class LeaveCommands:
 
     @method_handles(REMOVAL_LOSSES)
     def list_losses(self, arguments: LossesRequest) -> Change[Losses]:
-        """List what the mesh would lose with a member: its last admin, the root key, or permission changes that only
-        this node offers."""
-        losses = _losses(self._context.directory, self._context.authority, arguments.get("node"))
-        if arguments.get("node") is None and (members := self._renewer.members_with_old_permissions()):
-            names = ", ".join(sorted(member.record.name for member in members))
-            message = (
-                f"the changed permissions of {names} are not in force yet, and the change is lost if this node leaves"
-            )
-            hint = "wait until `smeg-cli show NAME` shows the new permissions, or repeat the change on another admin"
-            losses.append(Problem("rights-not-adopted", message, hint))
+        """List what the mesh would lose with the member `node`, or else with this node."""
+        directory, authority, name = self._context.directory, self._context.authority, arguments.get("node")
+        if name is None:
+            losses = [*_losses(directory, authority, directory.all_members().get(directory.own)), *self._lost_offers()]
+        else:
+            losses = _losses(directory, authority, _removal_target(directory, authority, name))
         return Change(response={"losses": [problem_row(problem) for problem in losses]})
 
+    def _lost_offers(self) -> list[Problem]:
+        if not (members := self._renewer.members_with_old_permissions()):
+            return []
+        names = ", ".join(sorted(member.record.name for member in members))
+        message = f"the changed permissions of {names} are not in force yet, and the change is lost if this node leaves"
+        hint = "wait until `smeg-cli show NAME` shows the new permissions, or repeat the change on another admin"
+        return [Problem("rights-not-adopted", message, hint)]
 
-def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:
-    """The warnings for removing the member that `text` names, or for this node's leave if `text` is None."""
-    all_members, mesh = directory.all_members(), directory.mesh_name
+
+def _removal_target(directory: MemberDirectory, authority: Authority, name: str) -> Member | None:
+    """None if this node cannot remove that member. The command itself will report why."""
     try:
-        target = find_member(directory, text) if text is not None else all_members.get(directory.own)
-        if text is not None:
-            authority.require_admin()
+        target = find_member(directory, name)
     except LocalError:
-        # The command itself will report what is wrong.
+        return None
+    return target if authority.is_admin() and target.key != directory.own else None
+
+
+def _losses(directory: MemberDirectory, authority: Authority, target: Member | None) -> list[Problem]:
+    """The warnings if the mesh would lose its last admin or its root key with `target`."""
+    if target is None or all(key == target.key for key in directory.all_members()):
         return []
-    if text is not None and target is not None and target.key == directory.own:
-        return []
-    if target is None or all(key == target.key for key in all_members):
-        return []
-    name = target.record.name
+    name, mesh = target.record.name, directory.mesh_name
     losses = []
     if directory.admin_nodes() == [target.key]:
         message = f"{name} is the only admin of {mesh}: nobody could invite or evict any more"

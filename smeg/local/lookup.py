@@ -1,5 +1,5 @@
 """Resolves the name, alias or id prefix in a command to a node or device. `smeg/model/membership/name_resolution.py`
-defines the matching."""
+defines the matching. Nodes that joined with an overused token are *quarantined*, but commands can still name them."""
 
 from __future__ import annotations
 
@@ -31,6 +31,9 @@ from smeg.model.membership.name_resolution import (
     unknown_node,
 )
 
+_DeviceAddress = IPv6Address
+_Match = NodeKey | _DeviceAddress
+
 
 class _Rank(IntEnum):
     """The lowest rank wins an ambiguous name, so that an unlisted node never shadows one that `members` shows."""
@@ -39,7 +42,7 @@ class _Rank(IntEnum):
     HIDDEN = 1
     """An offline ephemeral member."""
     FORGOTTEN = 2
-    """Removed by `forget`, until it returns."""
+    """Removed by `forget` until it returns. Admin keys, which `members` does not list either, share this rank."""
     GONE = 3
 
 
@@ -65,14 +68,12 @@ def find_node(directory: MemberDirectory, text: str) -> NodeKey:
 
 def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevice:
     """Like `find_node`, but the text may also name a device. Raises `LocalError`."""
-    directory = context.directory
-    devices = context.facts.devices
-    candidates: list[Candidate[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
-    candidates += device_candidates(devices, directory.members)
+    directory, devices = context.directory, context.facts.devices
+    candidates: list[Candidate[_Match]] = [*_named_nodes(directory), *device_candidates(devices, directory.members)]
     found = NameResolver(candidates).meanings(text)
     _check_not_stale(directory, text, found)
     _check_unique(directory, text, found, devices)
-    if not isinstance(found[0], IPv6Address):
+    if not isinstance(found[0], _DeviceAddress):
         return found[0]
     serving, device = devices[found[0]]
     return FoundDevice(device.primary_peer or serving, device)
@@ -89,8 +90,7 @@ def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefi
 
 
 def find_member(directory: MemberDirectory, text: str) -> Member:
-    """The member that a text names, even a hidden one or one that joined with an overused token. Raises
-    `LocalError`."""
+    """The member that a text names, even a hidden or quarantined one. Raises `LocalError`."""
     return as_member(directory, text, find_node(directory, text))
 
 
@@ -105,10 +105,15 @@ def member_at(context: MeshContext, text: str) -> Member | None:
 
 def as_member(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
     """The member that was found for a text. Raises `LocalError` if the node is no longer a member."""
-    member = directory.all_members().get(node)
-    if member is None:
-        raise directory.former_members.explain(node_id(node), directory.mesh_name) or unknown_node(text)
+    if (member := directory.all_members().get(node)) is None:
+        raise _not_a_member(directory, text, former=node_id(node))
     return member
+
+
+def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Iterable[str] = ()) -> LocalError:
+    """The error says what became of the former member with the name or id `former`, or else suggests one of `names`."""
+    explanation = directory.former_members.explain(former, directory.mesh_name)
+    return explanation if explanation is not None else unknown_node(text, names=names)
 
 
 def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
@@ -117,11 +122,10 @@ def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
 
 
 def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:
-    """Each known node once, with its lowest rank."""
-    admin_keys = (Candidate(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins)
+    """Each known node once, with its lowest rank: the ranks descend, and later entries replace earlier ones."""
     in_order = (
         *(Candidate(key, node_id(key), (), _Rank.GONE) for key in directory.all_known_nodes()),
-        *admin_keys,
+        *(Candidate(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins),
         *member_candidates(directory.forgotten, _Rank.FORGOTTEN),
         *member_candidates(directory.with_hidden, _Rank.HIDDEN),
         *member_candidates({**directory.members, **directory.quarantined}, _Rank.SHOWN),
@@ -134,32 +138,28 @@ def _has_name(directory: MemberDirectory, node: NodeKey, text: str) -> bool:
     return member is not None and canonical(text) in names_of(member)
 
 
-def _check_not_stale(directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address]) -> None:
+def _check_not_stale(directory: MemberDirectory, text: str, found: Collection[_Match]) -> None:
     """Refuse a former member's name, which may linger in a script, as an id prefix of another node."""
     if not found or not 0 < len(text) < SHORT_ID_LENGTH:
         return
-    is_name = any(isinstance(each, IPv6Address) or _has_name(directory, each, text) for each in found)
+    is_name = any(isinstance(each, _DeviceAddress) or _has_name(directory, each, text) for each in found)
     if not is_name and canonical(text) in directory.former_names():
         message = f"{canonical(text)!r} was the name of a former member of {directory.mesh_name}"
         raise LocalError("unknown-node", message, "to name a node by the beginning of its id, give more characters")
 
 
-def _check_unique(
-    directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address], devices: Devices
-) -> None:
+def _check_unique(directory: MemberDirectory, text: str, found: Collection[_Match], devices: Devices) -> None:
     if not found:
         known = (*member_candidates(directory.members), *device_candidates(devices, directory.members))
         names = (name for each in known for name in each.names)
-        raise directory.former_members.explain(text, directory.mesh_name) or unknown_node(text, names=names)
+        raise _not_a_member(directory, text, former=text, names=names)
     if len(found) > 1:
         nodes = {**directory.forgotten, **directory.all_members()}
         raise ambiguous_name_error(text, [_describe(directory, nodes, devices, each) for each in found])
 
 
-def _describe(
-    directory: MemberDirectory, nodes: Mapping[NodeKey, Member], devices: Devices, found: NodeKey | IPv6Address
-) -> str:
-    if isinstance(found, IPv6Address):
+def _describe(directory: MemberDirectory, nodes: Mapping[NodeKey, Member], devices: Devices, found: _Match) -> str:
+    if isinstance(found, _DeviceAddress):
         return describe_device(devices, directory.members, found)
     if found not in nodes:
         return f"{node_id(found)[:SHORT_ID_LENGTH]} (no member)"

@@ -1,5 +1,5 @@
-"""Loads this node's own state in a mesh from the stored documents: its certificates, newest record and annexes, and
-whether it has left."""
+"""Loads this node's own state in a mesh from the stored documents: its certificates, its newest record, its
+annexes (the signed documents that it publishes beside its record), and whether it has left."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) 
     records = [parsed for parsed in own if isinstance(parsed, Record)]
     annexes = tuple(parsed for parsed in own if isinstance(parsed, Annex))
     newest = max(records, key=lambda record: record.order, default=None)
-    return PersistedState(certified, newest, annexes, _has_left(own, certified))
+    return PersistedState(certified, newest, annexes, left=_has_left(own, certified))
 
 
 def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) -> bool:
@@ -56,11 +56,11 @@ def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) 
 def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> CertifiedNode:
     """Verify a certificate chain (`admission`, leaf last), and return its node. Raises `RemoteError`."""
     certificates: dict[bytes, Certificate] = {}
-    last = b""
+    leaf = b""
     for raw in admission:
         parsed = verifier.read(raw)
         if isinstance(parsed, (Record, Remove, Annex)):
             raise RemoteError("malformed", "an admission must hold only certificates")
-        certificates[parsed.document.hash] = parsed
-        last = parsed.document.hash
-    return Chain(mesh, verifier).verify_credential(last, certificates)
+        leaf = parsed.document.hash
+        certificates[leaf] = parsed
+    return Chain(mesh, verifier).verify_credential(leaf, certificates)

@@ -1,7 +1,7 @@
 """Decides when this node's record (its signed name, endpoints and role) and annexes are re-signed, and commits them.
 
-Background tasks set the wanted contents through `Publisher.writer` and `Publisher.annexes`. Both kinds of document are
-gossiped to every member, so changes in quick succession are batched.
+An annex is a signed document that a node publishes beside its record. Background tasks set the wanted contents through
+`Publisher.writer` and `Publisher.annexes`. Both are gossiped to every member, so rapid changes are batched.
 
 A *conflict* is a newer document of this node that this daemon has not written. A second daemon may then be running with
 a copy of the state folder, and the two would supersede each other's documents for ever. So this node backs off
@@ -105,7 +105,7 @@ class Publisher:
                 self._writer.supersede(self.record)
                 self._conflicts.end()
             case m.RecordUpkeep() if self._writer is not None:
-                # A renewed lease for an ephemeral member, or a new signed count of token uses.
+                # A renewed lease for an ephemeral member, or a new tally: the signed counts of token uses.
                 self._writer.set_expiry_and_tally(message.lease_end, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
@@ -117,7 +117,7 @@ class Publisher:
         self._check_name(schedule)
         # The annexes come first, because the next record may invalidate the annexes that they replace.
         self._publish_annexes(schedule)
-        if schedule.is_due(self._record_at()):
+        if schedule.is_due(self._record_at(schedule.now)):
             self._committer.commit(Change(documents=(self.sign_record(),), retry=True, blocks_commands=False))
             self._next_record_at = schedule.now + RECORD_INTERVAL
         self._conflicts.act(schedule)
@@ -132,7 +132,7 @@ class Publisher:
     def _publish_annexes(self, schedule: Schedule) -> None:
         # Commands wait for annexes with new contents, but not for those that are only signed again.
         has_new_contents = self.annexes.has_unsigned_bodies
-        if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.sign_if_changed(schedule.now)):
+        if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.sign_changes(schedule.now)):
             self._committer.commit_annexes(annexes, blocks_commands=has_new_contents)
         elif not self.annexes.has_changes and not self._has_to_wait():
             # Commands that cancel each other leave no annexes to wait for.
@@ -151,11 +151,11 @@ class Publisher:
         due = self.annexes.next_revision_at()
         return None if due is None or self._has_to_wait() else max(due, self._conflicts.paused_until)
 
-    def _record_at(self) -> float | None:
+    def _record_at(self, now: float) -> float | None:
         """When to sign the next record. None if nothing has changed, or if it has to wait."""
         if not self.writer.has_changes() or self._has_to_wait():
             return None
-        return 0.0 if self.writer.has_changed_relay() else max(self._next_record_at, self._conflicts.paused_until)
+        return now if self.writer.has_changed_relay() else max(self._next_record_at, self._conflicts.paused_until)
 
     def _has_to_wait(self) -> bool:
         return self.paused or self._committer.has_unpublished_documents

@@ -1,4 +1,5 @@
-"""Signs this node's record in one mesh: the gossiped document with its name, endpoints, role and profile.
+"""Signs this node's record in one mesh: the gossiped document with its name, endpoints, role and profile
+(alias, description and services). The node's annexes are further signed documents that it publishes beside the record.
 
 The record with the highest counter (sequence number) wins, so the counter never decreases. Background tasks set the
 fields that they own, and `publisher.py` decides when to call `sign_if_changed`.
@@ -32,25 +33,8 @@ COUNTER_JUMP = 2**20
 
 
 def contents_of(record: Record) -> OwnRecord:
-    return OwnRecord(
-        record.name,
-        record.gossip,
-        record.wireguard,
-        record.keepalive,
-        record.collision,
-        record.via,
-        record.floor,
-        record.profile,
-        record.protocol,
-        record.client,
-        earlier_holders=record.earlier_holders,
-        presence_report=record.presence_report,
-        relays=record.relays,
-        lease_end=record.lease_end,
-        tally=record.tally,
-        version=record.version,
-        diallable=record.diallable,
-    )
+    """The fields of a record that its node has chosen, except `extra`, which is not parsed."""
+    return OwnRecord(**{name: getattr(record, name) for name in OwnRecord.__struct_fields__ if name != "extra"})
 
 
 def sign_with_counter_jump(record: Record, identity: Secret, random: Random) -> Document:
@@ -65,7 +49,7 @@ class OwnRecordWriter:
     def __init__(self, mesh: str, identity: Secret, wanted: OwnRecord, certified: CertifiedNode) -> None:
         self._mesh = mesh
         self._identity = identity
-        self._wanted = wanted
+        self.wanted = wanted
         self._written: tuple[OwnRecord, bytes] | None = None
         """The contents and the certificate hash of the newest record. None forces a new record."""
         self.certified = certified
@@ -76,17 +60,13 @@ class OwnRecordWriter:
         """The hash of the newest replicated record of this node that this daemon did not write."""
 
     @property
-    def wanted(self) -> OwnRecord:
-        return self._wanted
-
-    @property
     def role(self) -> Role:
-        return Role.CLIENT if self._wanted.client else self.certified.role
+        return Role.CLIENT if self.wanted.client else self.certified.role
 
     def resume(self, record: Record) -> None:
-        self.counter = max(self.counter, record.counter)
-        self._wanted = replace(
-            self._wanted,
+        self.raise_counter(record.counter)
+        self.wanted = replace(
+            self.wanted,
             gossip=record.gossip,
             wireguard=record.wireguard,
             collision=record.collision,
@@ -94,7 +74,7 @@ class OwnRecordWriter:
             lease_end=record.lease_end,
             tally=record.tally,
             via=record.via if self.role is Role.CLIENT else (),
-            earlier_holders=record.earlier_holders if record.name == self._wanted.name else (),
+            earlier_holders=record.earlier_holders if record.name == self.wanted.name else (),
         )
         self._written = (contents_of(record), record.credential)
         self.record = record
@@ -106,10 +86,10 @@ class OwnRecordWriter:
     @property
     def floor(self) -> int:
         """The lowest counter of a valid annex. Other nodes drop older annexes when they get the next record."""
-        return self._wanted.floor
+        return self.wanted.floor
 
     def raise_floor(self, floor: int) -> None:
-        self._wanted = replace(self._wanted, floor=max(self.floor, floor))
+        self.wanted = replace(self.wanted, floor=max(self.floor, floor))
 
     def next_counter(self) -> int:
         """The counter for the next document of this node. The record, the annexes and a leave share it."""
@@ -120,46 +100,47 @@ class OwnRecordWriter:
         self.counter = max(self.counter, counter)
 
     def has_changes(self) -> bool:
-        return self._written != (self._wanted, self.certified.credential)
+        return self._written != (self.wanted, self.certified.credential)
 
     def supersede(self, record: Record) -> None:
         """Force a new record above this one, unless a newer one exists already."""
         if self.record is None or self.record.counter <= record.counter:
             self.raise_counter(record.counter)
-            self._written = None
+            self._force_new_record()
+
+    def _force_new_record(self) -> None:
+        self._written = None
 
     def has_changed_relay(self) -> bool:
-        if self.record is None or not self.record.via:
-            return False
-        published_relay, wanted_relay = self.record.via[0], next(iter(self._wanted.via), None)
-        return published_relay != wanted_relay
+        published_via = self.record.via if self.record is not None else ()
+        return bool(published_via) and published_via[:1] != self.wanted.via[:1]
 
     def sign_if_changed(self) -> Document | None:
         if not self.has_changes():
             return None
         credential, node = self.certified.credential, self.certified.node
-        self._written = (self._wanted, credential)
-        document = seal_record(self._mesh, self._wanted, self.next_counter(), credential, self._identity, node)
+        self._written = (self.wanted, credential)
+        document = seal_record(self._mesh, self.wanted, self.next_counter(), credential, self._identity, node)
         self.record = read_record(document)
         return document
 
     def merge_members(self, members: Members) -> bool:
-        """Adapt to the replicated records: supersede a newer record of this node, and pick the next address if a member
-        with a lower key has the same one. Returns whether a newer record appeared that this daemon has neither written
-        nor seen."""
+        """Adapt to this node's replicated record. Returns whether it is a newer one that this daemon has neither
+        written nor seen."""
         own = members.get(self.certified.node)
         if own is None:
             return False
-        newer = self._is_newer(own.record)
-        is_unexpected = newer and own.record.hash != self._last_foreign_hash
-        if newer:
-            self.raise_counter(own.record.counter)
-            self._written = None
+        is_newer = self._is_newer(own.record)
+        is_unexpected = is_newer and own.record.hash != self._last_foreign_hash
+        if is_newer:
+            self.supersede(own.record)
             self._last_foreign_hash = own.record.hash
             self.set_expiry_and_tally(own.record.lease_end, own.record.tally or None)
         self.raise_floor(own.record.floor)
-        if members.at(own.address) != self.certified.node:
-            self._wanted = replace(self._wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
+        has_lost_address = members.at(own.address) != self.certified.node
+        if has_lost_address:
+            # A member with a lower key has the same address, so this node moves to its next one.
+            self.wanted = replace(self.wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
         return is_unexpected
 
     def _is_newer(self, replicated: Record) -> bool:
@@ -171,12 +152,12 @@ class OwnRecordWriter:
         return replicated.counter > self.record.counter
 
     def set_name(self, name: str) -> None:
-        self._wanted = replace(self._wanted, name=name)
+        self.wanted = replace(self.wanted, name=name)
 
     def set_reachability(self, contents: OwnRecord) -> None:
-        """Copy the fields that say how other members reach this node, and whether it relays for them."""
-        self._wanted = replace(
-            self._wanted,
+        """Copy the fields that say whether others can dial this node, how they reach it, and whether it relays."""
+        self.wanted = replace(
+            self.wanted,
             client=contents.client,
             gossip=contents.gossip,
             wireguard=contents.wireguard,
@@ -189,36 +170,36 @@ class OwnRecordWriter:
 
     def set_via(self, via: tuple[NodeKey, ...]) -> None:
         """Set the peers with which a client wants tunnels. Its relay comes first."""
-        self._wanted = replace(self._wanted, via=via)
+        self.wanted = replace(self.wanted, via=via)
 
     def set_earlier_holders(self, earlier_holders: tuple[NodeKey, ...]) -> None:
         """Set the members that had this node's name first, and so win the name conflict."""
-        self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
+        self.wanted = replace(self.wanted, earlier_holders=earlier_holders)
 
     def set_expiry_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
-        """Raise an ephemeral record's expiry, and set the signed count of token uses unless it is None."""
-        wanted = self._wanted
-        self._wanted = replace(
-            wanted, lease_end=max(wanted.lease_end, lease_end), tally=wanted.tally if tally is None else tally
-        )
+        """Set what the garbage collection of ephemeral members needs: the expiry, which never decreases, and the
+        `tally` (counts of token uses), if one is given."""
+        self.wanted = replace(self.wanted, lease_end=max(self.wanted.lease_end, lease_end))
+        if tally is not None:
+            self.wanted = replace(self.wanted, tally=tally)
 
     def set_presence_report(self, report: bytes) -> None:
-        self._wanted = replace(self._wanted, presence_report=report)
+        self.wanted = replace(self.wanted, presence_report=report)
 
     def set_profile(self, profile: NodeProfile) -> None:
         """Put this profile into the next record. Raises `LocalError` if it does not fit."""
-        wanted = replace(self._wanted, profile=profile)
+        wanted = replace(self.wanted, profile=profile)
         certified = self.certified
         document = seal_record(self._mesh, wanted, MAX_COUNTER, certified.credential, self._identity, certified.node)
         if (size := len(document.raw)) > MAX_RECORD_BYTES:
             message = f"this would make the node's record {size} bytes long; the limit is {MAX_RECORD_BYTES}"
             raise LocalError("record-full", message, "shorten the text, or publish fewer endpoints")
-        self._wanted = wanted
+        self.wanted = wanted
 
     def revert_profile(self, profile: NodeProfile) -> None:
         """Roll back to this profile, because the newest record could not be saved."""
-        self._wanted = replace(self._wanted, profile=profile)
-        self._written = None
+        self.wanted = replace(self.wanted, profile=profile)
+        self._force_new_record()
 
     def leave(self, wall: int) -> Document:
         """Sign the document by which this node leaves the mesh. `wall` is in Unix seconds."""

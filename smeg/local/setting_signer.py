@@ -8,6 +8,7 @@ version number and one for an even one. A number is skipped if the version in it
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from enum import IntEnum
 
 from msgspec import Struct
 
@@ -15,7 +16,7 @@ from smeg.documents.keys import node_key
 from smeg.documents.remove_keys import per_admin_key, setting_key
 from smeg.documents.signed_settings import PART_BYTES, seal_setting
 from smeg.documents.token_summary import TokenSummary
-from smeg.documents.version_vectors import CausalContext, SettingChange
+from smeg.documents.version_vectors import CausalContext, SettingChange, VersionVector
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings.merged_state import MergedState
@@ -23,8 +24,12 @@ from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_versions import Version, join_vector, vector_of
 from smeg.replacing import replace
 
-_NO_HARM, _RISKS_CHANGE, _LOSES_CHANGE = (0, 0), (2, 0), (3, 0)
-"""Results of `_overwrite_cost`. Losing a superseded change costs (1, its number), so the older one goes first."""
+
+class _Harm(IntEnum):
+    NONE = 0
+    LOSES_SUPERSEDED_CHANGE = 1
+    RISKS_CHANGE = 2
+    LOSES_CHANGE = 3
 
 
 class SignedVersion(Struct, frozen=True):
@@ -67,24 +72,22 @@ class SettingSigner:
             admin, _ = self._authority.admin()
             unreplicated = [(admin.document.hash, last)] if (last := self._last.get(state.name)) else []
             seen = join_vector([*vector_of(state.versions).items(), *unreplicated])
-        causal_context = CausalContext(
-            seen, last_conflicting_number=state.last_conflicting_number, in_future=state.in_future
-        )
-        return self._sign(state.name, number, value(number), causal_context, trial_begins)
+        return self._sign(state.name, number, value(number), _causal_context(state, seen), trial_begins)
 
     def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
-        """Sign the only version of a setting about a new token."""
+        """Sign the only version of a setting that belongs to a new token, and is garbage-collected with it."""
         admin, secret = self._authority.admin()
-        signed = seal_setting(self._mesh, name, 1, value, admin.document, secret, self.time(), CausalContext({}), token)
+        mesh, by, at = self._mesh, admin.document, self.time()
+        signed = seal_setting(mesh, name, 1, value, by, secret, at=at, causal_context=CausalContext(), token=token)
         return tuple(document.raw for document in signed)
 
     def sign_copy(self, state: MergedState) -> SignedVersion:
         """Re-sign the winning version under a higher number. This ends all trials that do not win."""
         winner = state.winner
-        original = self._with_admin(winner.change) if winner is not None else None
-        causal_context = CausalContext(
-            vector_of(state.versions), True, original, state.last_conflicting_number, state.in_future
-        )
+        original = winner.change if winner is not None else None
+        if original is not None and (issuer := self._directory.issuers.get(original.by)) is not None:
+            original = replace(original, admin=issuer.key)
+        causal_context = replace(_causal_context(state, vector_of(state.versions)), is_copy=True, original=original)
         value = winner.setting.value if winner is not None else b""
         return self._sign(state.name, self._next_number(state, copy_of=original), value, causal_context)
 
@@ -92,10 +95,6 @@ class SettingSigner:
         """Sign the merged value of the concurrent versions. Only release 1.2 reads it."""
         causal_context = CausalContext(vector_of(state.versions), is_copy=True)
         return self._sign(state.name, self._next_number(state), value, causal_context)
-
-    def _with_admin(self, original: SettingChange) -> SettingChange:
-        issuer = self._directory.issuers.get(original.by)
-        return replace(original, admin=issuer.key) if issuer is not None else original
 
     def _sign(
         self, name: str, number: int, value: bytes, causal_context: CausalContext, at: int | None = None
@@ -114,32 +113,42 @@ class SettingSigner:
         signer = node_key(self._authority.admin()[1])
         first = max(state.highest_number, self._last.get(state.name, 0)) + 1
 
-        def cost(number: int) -> tuple[int, int]:
+        def cost(number: int) -> tuple[_Harm, int]:
             key = per_admin_key(setting_key(state.name, number, 0), b"", signer)
             replaced = next((each for each in state.versions if each.setting.key == key), None)
-            return _overwrite_cost(state, replaced, is_permanent, copy_of) if replaced is not None else _NO_HARM
+            if replaced is None:
+                return _Harm.NONE, 0
+            harm = _harm_of_overwriting(state, replaced, is_permanent, copy_of)
+            # Of two superseded changes, the older one is overwritten.
+            return harm, replaced.number if harm is _Harm.LOSES_SUPERSEDED_CHANGE else 0
 
         return min(first, first + 1, key=cost)
 
 
-def _overwrite_cost(
+def _causal_context(state: MergedState, seen: VersionVector) -> CausalContext:
+    """Carries over the highest number that was signed concurrently, and which changes were dated in the future."""
+    return CausalContext(seen, last_conflicting_number=state.last_conflicting_number, in_future=state.in_future)
+
+
+def _harm_of_overwriting(
     state: MergedState, replaced: Version, is_permanent: bool, copy_of: SettingChange | None
-) -> tuple[int, int]:
-    """The sort key for the harm of overwriting the slot of `replaced`. `is_permanent`: the new version is neither a
-    trial nor a copy. `copy_of`: the change that the new version copies."""
-    id_ = replaced.change_id
-    if id_ is None:
-        return _NO_HARM
-    is_concurrent = any(each.change.id == id_ for each in (*state.concurrent, *state.without_trials().concurrent))
-    is_copied = copy_of is not None and copy_of.id == id_
-    if signers := {each.setting.by for each in state.versions if each is not replaced and each.change_id == id_}:
+) -> _Harm:
+    """`is_permanent`: the new version is neither a trial nor a copy. `copy_of`: the change that it copies."""
+    if (change := replaced.change) is None:
+        return _Harm.NONE
+    is_concurrent = any(each.change.id == change.id for each in (*state.concurrent, *state.without_trials().concurrent))
+    is_being_copied = copy_of is not None and copy_of.id == change.id
+    other_signers = {each.setting.by for each in state.versions if each is not replaced and each.change_id == change.id}
+    if other_signers:
         # Each admin keeps its own concurrent change, because other admins may overwrite their copies of it.
-        drops_own_change = is_concurrent and replaced.setting.by == id_[0] and id_[0] not in signers
-        return _RISKS_CHANGE if drops_own_change and not is_permanent and not is_copied else _NO_HARM
-    if is_copied:
-        # While the parts of a long copy arrive, neither version is complete.
-        return _RISKS_CHANGE if len(replaced.setting.value) > PART_BYTES else _NO_HARM
+        is_authors_last_version = replaced.setting.by == change.by and change.by not in other_signers
+        stays_needed = is_concurrent and not (is_permanent or is_being_copied)
+        return _Harm.RISKS_CHANGE if is_authors_last_version and stays_needed else _Harm.NONE
+    if is_being_copied:
+        # A long value is split into several documents. While these arrive, neither version is complete.
+        return _Harm.RISKS_CHANGE if len(replaced.setting.value) > PART_BYTES else _Harm.NONE
     if is_concurrent:
-        return _LOSES_CHANGE
+        return _Harm.LOSES_CHANGE
     # A superseded change takes effect again if the later ones are rolled back.
-    return _NO_HARM if is_permanent or summary(replaced.setting).until else (1, replaced.number)
+    was_trial = summary(replaced.setting).until != 0
+    return _Harm.NONE if is_permanent or was_trial else _Harm.LOSES_SUPERSEDED_CHANGE

@@ -205,7 +205,7 @@ def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> No
     made, record = advertisements(OLD)
     made.set_advertisements(ADVERTISED)
     assert made.next_revision_at() == RESTART_DELAY
-    assert labels(made.sign_if_changed(RESTART_DELAY)) == {OLD.label: False, f"offer:{PREFIX}": True}
+    assert labels(made.sign_changes(RESTART_DELAY)) == {OLD.label: False, f"offer:{PREFIX}": True}
     assert record.counter == OLD.counter + 2
     assert made.next_revision_at() is None
 
@@ -214,20 +214,20 @@ def test_the_first_publication_is_immediate_and_later_ones_are_spaced() -> None:
     made, _ = advertisements(now=5.0)
     made.set_advertisements(ADVERTISED)
     assert made.next_revision_at() == 5.0
-    assert labels(made.sign_if_changed(5.0)) == {f"offer:{PREFIX}": True}
+    assert labels(made.sign_changes(5.0)) == {f"offer:{PREFIX}": True}
     made.set_advertisements(NOTHING)
     assert made.next_revision_at() == pytest.approx(5.0 + MIN_INTERVAL)
-    assert labels(made.sign_if_changed(5.0 + MIN_INTERVAL)) == {f"offer:{PREFIX}": False}
+    assert labels(made.sign_changes(5.0 + MIN_INTERVAL)) == {f"offer:{PREFIX}": False}
 
 
 def test_an_unchanged_offer_is_not_published_again() -> None:
     made, _ = advertisements()
     made.set_advertisements(ADVERTISED)
-    documents = made.sign_if_changed(0.0)
+    documents = made.sign_changes(0.0)
     made.merge_replica(replica_with(*(read_annex(read(raw)) for raw in documents)), 0.1)
     assert made.next_revision_at() is None
     made.set_advertisements(ADVERTISED)
-    assert made.sign_if_changed(1.0) == ()
+    assert made.sign_changes(1.0) == ()
 
 
 @pytest.mark.parametrize("early", [True, False])
@@ -239,10 +239,10 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
     made.begin(record, (), 0.0)
     made.set_advertisements(ADVERTISED)
     if not early:
-        made.sign_if_changed(0.0)
+        made.sign_changes(0.0)
     made.merge_replica(replica_with(OLD), 1.0)
     assert made.next_revision_at() == (RESTART_DELAY if early else 1.0 + CONFLICT_DELAY)
-    withdrawn = labels(made.sign_if_changed(10.0))
+    withdrawn = labels(made.sign_changes(10.0))
     assert withdrawn[OLD.label] is False
     assert record.counter > OLD.counter
 
@@ -252,10 +252,10 @@ def test_an_annex_that_cannot_be_published_is_reported() -> None:
     made.set_advertisements(
         m.AdvertisementsChanged(MESH.id, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)})
     )
-    assert labels(made.sign_if_changed(0.0)) == {f"offer:{PREFIX}": True}
+    assert labels(made.sign_changes(0.0)) == {f"offer:{PREFIX}": True}
     assert problem_codes(made) == ["annex-too-large"]
     made.set_advertisements(ADVERTISED)
-    made.sign_if_changed(1.0)
+    made.sign_changes(1.0)
     assert problem_codes(made) == []
 
 
@@ -267,9 +267,9 @@ def test_more_than_there_is_room_for_is_reported_and_the_rest_is_published() -> 
         made.set_advertisements(
             m.AdvertisementsChanged(MESH.id, {prefix: Advertisement(prefix, paths) for prefix in behind[turn:]}, {}),
         )
-        published = labels(made.sign_if_changed(float(turn)))
+        published = labels(made.sign_changes(float(turn)))
         assert problem_codes(made) == ["too-many-offers"]
         assert turn or 0 < len(published) <= MAX_LIVE_ANNEXES
     made.set_advertisements(ADVERTISED)
-    made.sign_if_changed(2.0)
+    made.sign_changes(2.0)
     assert problem_codes(made) == []

@@ -8,23 +8,10 @@ from __future__ import annotations
 
 from binascii import a2b_base64
 from math import inf
+from typing import NamedTuple
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
-from smeg.commands.admins import (
-    ADMIN_ADD,
-    ADMIN_LIST,
-    ADMIN_REMOVE,
-    ROOT_FORGET,
-    ROOT_USE,
-    AddedAdmin,
-    AdminList,
-    AdminRow,
-    MemberArguments,
-    RemoveAdminRequest,
-    RemovedAdmin,
-    RootKeyMoved,
-    UseRootRequest,
-)
+from smeg.commands import admins as commands
 from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
@@ -44,42 +31,49 @@ from smeg.local.lookup import as_member, find_member, find_node
 from smeg.replacing import replace
 
 
-@handles(ADMIN_LIST)
-def list_admins(context: MeshContext, arguments: InMesh) -> Change[AdminList]:
-    directory = context.directory
-    rows: list[AdminRow] = []
-    for admin in _newest_certificates(directory):
-        holder = directory.holder(admin)
-        rows.append(
-            {
-                "name": holder.record.name if holder is not None else "",
-                "node": node_id(holder.key) if holder is not None else "",
-                "key": node_id(admin.key),
-                "since": admin.serial,
-                "expires": admin.grant.expires,
-                "self": holder is not None and holder.key == directory.own,
-            }
-        )
+@handles(commands.ADMIN_LIST)
+def list_admins(context: MeshContext, arguments: InMesh) -> Change[commands.AdminList]:
+    rows = [_admin_row(context.directory, admin) for admin in _newest_certificates(context.directory)]
     return Change(response={"mesh": context.mesh, "admins": rows, "root": context.authority.has_root()})
+
+
+def _admin_row(directory: MemberDirectory, admin: AdminCertificate) -> commands.AdminRow:
+    holder = directory.member_of(admin)
+    return {
+        "name": holder.record.name if holder is not None else "",
+        "node": node_id(holder.key) if holder is not None else "",
+        "key": node_id(admin.key),
+        "since": admin.serial,
+        "expires": admin.grant.expires,
+        "self": holder is not None and holder.key == directory.own,
+    }
 
 
 def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
     return list({admin.key: admin for admin in directory.admins}.values())
 
 
-@handles(ADMIN_ADD)
-def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedAdmin]:
+@handles(commands.ADMIN_ADD)
+def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Change[commands.AddedAdmin]:
     context.authority.require_root()
     target = find_member(context.directory, arguments["node"])
-    response: AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
+    response: commands.AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
         return Change(response={**response, "already": True, "changed": False})
     # If the member was an admin before, the new certificate needs a higher serial than the revoked ones.
-    changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
-    revoked = [each.serial for each, old in changes if isinstance(old, AdminCertificate) and old.key == target.key]
-    serial = max(context.wall(), max(revoked, default=0) + 1)
+    serial = max(context.wall(), _highest_earlier_serial(context, target.key) + 1)
     grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=context.wall() + ADMIN_CERTIFICATE_LIFETIME)
-    return Change(documents=_certify(context, target.key, serial, grant, at=0), response=response)
+    return Change(documents=_certify(context, target.key, serial, grant), response=response)
+
+
+def _highest_earlier_serial(context: MeshContext, key: NodeKey) -> int:
+    """The highest serial in the appointments and removals of this key; 0 if there are none."""
+    highest = 0
+    for change in context.directory.documents(AdminChange):
+        certificate = context.verifier.read(change.admin)
+        if isinstance(certificate, AdminCertificate) and certificate.key == key:
+            highest = max(highest, change.serial)
+    return highest
 
 
 def renew_admins(context: MeshContext) -> None:
@@ -91,29 +85,29 @@ def renew_admins(context: MeshContext) -> None:
         if 2 * (admin.grant.expires - wall) < ADMIN_CERTIFICATE_LIFETIME:
             # The serial says since when a node has been an admin, so it stays the same.
             grant = replace(admin.grant, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
-            context.committer.commit(Change(documents=_certify(context, admin.key, admin.serial, grant, at=wall)))
+            documents = _certify(context, admin.key, admin.serial, grant, renewed_at=wall)
+            context.committer.commit(Change(documents=documents))
 
 
-def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: int) -> tuple[bytes, ...]:
-    """Certify `key` as an admin with the root key. `at` is the time of a renewal, or 0 for a new admin."""
+def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, renewed_at: int = 0) -> tuple[bytes, ...]:
+    """Certify `key` as an admin with the root key. Only a renewal has a time."""
     signer, root = context.authority.root()
     certificate = context.verifier.read(new_admin(root, key, serial, grant).raw)
     assert isinstance(certificate, AdminCertificate)
-    change = seal_admin_change(context.mesh, certificate, signer.document, root, at, appoints=True)
+    change = seal_admin_change(context.mesh, certificate, signer.document, root, serial=renewed_at, appoints=True)
     return signer.document.raw, change.raw
 
 
-@handles(ADMIN_REMOVE)
-def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[RemovedAdmin]:
+@handles(commands.ADMIN_REMOVE)
+def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -> Change[commands.RemovedAdmin]:
     """Remove an admin, and invalidate what it has signed in the last `undo` seconds."""
     directory, text = context.directory, arguments["node"]
     admin = _find_admin(directory, text)
     if all(other.key == admin.key for other in directory.admins):
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
-    holder = directory.holder(admin)
-    name, node = (holder.record.name, node_id(holder.key)) if holder else ("", "")
-    response: RemovedAdmin = {"removed": name, "node": node, "key": node_id(admin.key), "changed": True}
+    row = _admin_row(directory, admin)
+    response: commands.RemovedAdmin = {"removed": row["name"], "node": row["node"], "key": row["key"], "changed": True}
     documents, left_out = _sign_removal(context, admin, arguments.get("undo") or 0)
     return Change(documents=documents, response={**response, "left_out": left_out} if left_out else response)
 
@@ -122,9 +116,9 @@ def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
     """Sign the removal of the admin role of a member that is being evicted. Empty if the member is no admin, or if
     its admin key is the one that signs here."""
     signer, _ = _signer(context.authority)
-    found = (each for each in context.directory.admins if context.directory.holder(each) == member)
+    found = (each for each in context.directory.admins if context.directory.member_of(each) == member)
     removals = [_sign_removal(context, admin, undo=0) for admin in found if admin.key != signer.key]
-    return tuple(raw for documents, _left_out in removals for raw in documents)
+    return tuple(raw for removal in removals for raw in removal.documents)
 
 
 def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
@@ -133,7 +127,7 @@ def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     matches = [admin for admin in newest_first if admin.key == key]
     if not matches:
         target = as_member(directory, text, key)
-        matches = [admin for admin in newest_first if directory.holder(admin) == target]
+        matches = [admin for admin in newest_first if directory.member_of(admin) == target]
     if not matches:
         raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")
     return matches[0]
@@ -144,27 +138,34 @@ def _signer(authority: Authority) -> tuple[AdminCertificate, Secret]:
     return authority.root() if authority.has_root() else authority.admin()
 
 
-def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[tuple[bytes, ...], int]:
-    """Sign the removal of an admin, which lists the admin's documents that stay valid. Also returns the number of
-    documents that did not fit into that list."""
+class _Removal(NamedTuple):
+    documents: tuple[bytes, ...]
+    left_out: int
+    """How many of the admin's documents did not fit into the list of those that stay valid."""
+
+
+def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> _Removal:
     signer, secret = _signer(context.authority)
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
     retained = frozenset(in_use[:MAX_RETAINED])
-    own = directory.all_members().get(directory.own)
-    if own is not None and any(
-        certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in retained
-        for certified in own.certified.with_ancestors()
-    ):
-        hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
-        raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
+    _refuse_self_removal(directory, certificates, retained)
     changes = seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained)
-    return (signer.document.raw, *(change.raw for change in changes)), len(in_use) - len(retained)
+    return _Removal((signer.document.raw, *(change.raw for change in changes)), left_out=len(in_use) - len(retained))
 
 
-@handles(ROOT_USE)
-def use_root_key(context: MeshContext, arguments: UseRootRequest) -> Change[RootKeyMoved]:
+def _refuse_self_removal(directory: MemberDirectory, revoked: frozenset[bytes], retained: frozenset[bytes]) -> None:
+    """Raise `LocalError` if this node's certificate chain depends on a document that the removal invalidates."""
+    own = directory.all_members().get(directory.own)
+    for certified in own.certified.with_ancestors() if own is not None else ():
+        if certified.admin in revoked and certified.signed_by_admin[:PREFIX_BYTES] not in retained:
+            hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
+            raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
+
+
+@handles(commands.ROOT_USE)
+def use_root_key(context: MeshContext, arguments: commands.UseRootRequest) -> Change[commands.RootKeyMoved]:
     root, stored = _parse_key(arguments["root"]), context.committer.stored
     if node_key(root) != stored.root:
         hint = "give the root key file of that mesh"
@@ -172,12 +173,12 @@ def use_root_key(context: MeshContext, arguments: UseRootRequest) -> Change[Root
     return set_root_key(context, root)
 
 
-@handles(ROOT_FORGET)
-def forget_root_key(context: MeshContext, arguments: InMesh) -> Change[RootKeyMoved]:
+@handles(commands.ROOT_FORGET)
+def forget_root_key(context: MeshContext, arguments: InMesh) -> Change[commands.RootKeyMoved]:
     return set_root_key(context, None)
 
 
-def set_root_key(context: MeshContext, root: Secret | None) -> Change[RootKeyMoved]:
+def set_root_key(context: MeshContext, root: Secret | None) -> Change[commands.RootKeyMoved]:
     """Save the root key on this node. None deletes it."""
     stored = context.committer.stored
     if root == stored.root_seed:

@@ -1,8 +1,8 @@
 """Signs new certificates for members, on an admin: after half of a certificate's lifetime, when a member rotates its
 WireGuard key, and when `grant` changes a member's permissions.
 
-The admin offers the certificates in one annex, a few at a time. A member adopts its certificate from there
-(`smeg/local/identity/own_certificate.py`) and refers to it in its next signed record. The offer is then withdrawn.
+The admin offers the certificates, a few at a time, in an annex: a signed document that is gossiped beside its record. A
+member adopts its certificate from there, and refers to it in its next record. The offer is then withdrawn.
 
 The longest-serving admin that is up does the renewals. It skips offline nodes, which have half a lifetime to return.
 While no admin is up, members stay although their certificates expire (`smeg/membership/presence.py`).
@@ -16,14 +16,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
-from smeg.documents.certificates import (
-    CERTIFICATE_LIFETIME,
-    AdminCertificate,
-    Grant,
-    NodeCertificate,
-    Renewal,
-    new_node,
-)
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, NodeCertificate, Renewal, new_node
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -47,6 +40,7 @@ CHECKS_BEFORE_EXPIRY = 20
 STARTUP_GRACE = 60.0
 """Seconds after a start in which an admin renews nothing. It may have been removed while it was off, which would
 invalidate whatever it signs."""
+_AT_ONCE = 0.0
 
 
 @reads_bytes(LABEL, otherwise=())
@@ -86,9 +80,9 @@ class CertificateRenewer(Behaviour):
         """The certificates that were signed and that their nodes have not adopted yet."""
         self._key_requests: Mapping[NodeKey, bytes] = {}
         """The annexes in which members ask for another WireGuard key."""
-        self._check_at = 0.0
+        self._check_at = _AT_ONCE
         self._had_root = self._authority.has_root()
-        self._admins: tuple[AdminCertificate, ...] = ()
+        self._admins = self._directory.admins
         self._grace_ends_at: float | None = None
         """When `STARTUP_GRACE` ends. None until the members are known."""
 
@@ -97,8 +91,7 @@ class CertificateRenewer(Behaviour):
         # After a crash, the annex before the newest one may still be on disk, too.
         newest = max((each for each in annexes if each.label == LABEL), key=lambda each: each.counter, default=None)
         if newest is not None:
-            for raw in offered_certificates(newest.body):
-                certificate = self._context.verifier.read(raw)
+            for certificate in map(self._context.verifier.read, offered_certificates(newest.body)):
                 if isinstance(certificate, NodeCertificate):
                     self._pending[certificate.key] = certificate
 
@@ -137,7 +130,7 @@ class CertificateRenewer(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if self._authority.has_root() != self._had_root:
             # The owner may have brought the root key only for a moment, to renew the admins.
-            self._had_root, self._check_at = self._authority.has_root(), 0.0
+            self._had_root, self._check_at = self._authority.has_root(), _AT_ONCE
         # Before the members are known, the certificates that were resumed would be dropped.
         if self._grace_ends_at is None or not schedule.is_due(self._check_at):
             return []
@@ -158,10 +151,10 @@ class CertificateRenewer(Behaviour):
             for node, certificate in self._pending.items()
             if node in all_members and self._is_still_needed(all_members[node], certificate)
         }
-        self._sign_for_new_keys(admin, all_members)
+        self._sign_for_new_keys(admin.grant.expires, all_members)
         renew_admins(self._context)
         if now >= grace_ends_at:
-            self._renew_expiring(admin)
+            self._renew_expiring(admin.grant.expires)
         self._check_at = now + self._interval(all_members.get(self._directory.own))
         if now < grace_ends_at:
             self._check_at = min(self._check_at, grace_ends_at)
@@ -187,25 +180,29 @@ class CertificateRenewer(Behaviour):
         """The other members that have not adopted the changed permissions that this node offers them."""
         all_members = self._directory.all_members()
         offers = ((all_members[node], each) for node, each in self._pending.items() if node in all_members)
-        return [
-            member
-            for member, certificate in offers
-            if member.key != self._directory.own
-            and _changes_permissions(certificate, member)
-            and self._is_still_needed(member, certificate)
-        ]
+        changing = ((member, each) for member, each in offers if _changes_permissions(each, member))
+        waiting = (member for member, each in changing if self._is_still_needed(member, each))
+        return [member for member in waiting if member.key != self._directory.own]
 
     def offer(self, member: Member, grant: Grant) -> None:
         """Offer a member a certificate with other permissions. Raises `LocalError`."""
         certificate = self._sign(member, grant)
-        if len(certificate.document.raw) + self._bytes_for_others(member.key) > ANNEX_BYTES:
+        if not self._fits(certificate):
             hint = "try again when the nodes that you changed earlier are online"
             raise LocalError("busy", "too many nodes have not received their new certificates yet", hint)
         self._pending[member.key] = certificate
-        self._check_at = 0.0
+        self._check_at = _AT_ONCE
 
-    def _bytes_for_others(self, node: NodeKey) -> int:
-        return sum(len(each.document.raw) for key, each in self._pending.items() if key != node)
+    def _fits(self, certificate: NodeCertificate) -> bool:
+        others = (each for node, each in self._pending.items() if node != certificate.key)
+        return sum(len(each.document.raw) for each in (certificate, *others)) <= ANNEX_BYTES
+
+    def _try_add(self, certificate: NodeCertificate) -> bool:
+        """Offer a certificate if it fits into the annex, or is the only one. Returns whether it is offered."""
+        has_room = self._pending.keys() <= {certificate.key} or self._fits(certificate)
+        if has_room:
+            self._pending[certificate.key] = certificate
+        return has_room
 
     def _sign(self, member: Member, grant: Grant) -> NodeCertificate:
         """Sign a certificate that supersedes the member's current and pending ones, with any requested new key."""
@@ -214,18 +211,16 @@ class CertificateRenewer(Behaviour):
         current = self._current_certificate(member)
         # The latest renewal wins, so the new date has to be later even within one second.
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
-        invite, countersigner = certified.joined_with, certified.countersigner
-        if invite is None or countersigner is None:
-            invite = countersigner = None
+        renewal = Renewal(at=max(wall, last_renewed + 1))
+        if certified.joined_with is not None and certified.countersigner is not None:
+            renewal = replace(renewal, invite=certified.joined_with, host=certified.countersigner)
         wireguard, proof, former = certified.wireguard, current.proof, certified.former
         if (request := self._key_request(member)) is not None:
             wireguard, proof, former = request.wireguard, request.proof, request.former(certified, wall)
         elif former is not None and former.until <= wall:
             former = None
-        renewal = Renewal(max(wall, last_renewed + 1), invite or b"", countersigner or b"", former)
-        document = new_node(
-            admin.document, secret, certified.node, wireguard, certified.curve, certified.serial, grant, proof, renewal
-        )
+        keys, renewal = (certified.node, wireguard, certified.curve), replace(renewal, former=former)
+        document = new_node(admin.document, secret, *keys, certified.serial, grant, proof=proof, renewal=renewal)
         return self._parse(document.raw)
 
     def _current_certificate(self, member: Member) -> NodeCertificate:
@@ -241,13 +236,14 @@ class CertificateRenewer(Behaviour):
         """Whether to keep offering a certificate. For an offline member, only if it changes permissions or the key."""
         request = self._key_request(member)
         if request is not None and request.wireguard == certificate.wireguard:
+            # Adopting the certificate would have ended the request.
             return True
         # Compare dates, not permissions: the member may have adopted another certificate that is not known here yet.
         if renewed_at(self._current_certificate(member)) >= renewed_at(certificate):
             return False
         return _changes_permissions(certificate, member) or self._directory.is_up(member.key)
 
-    def _sign_for_new_keys(self, admin: AdminCertificate, all_members: Mapping[NodeKey, Member]) -> None:
+    def _sign_for_new_keys(self, admin_expires: int, all_members: Mapping[NodeKey, Member]) -> None:
         """Sign certificates for members that request a new key. Re-sign pending ones that have the wrong key."""
         nodes = sorted(node for node in (self._pending.keys() | self._key_requests.keys()) if node in all_members)
         if not nodes:
@@ -256,20 +252,15 @@ class CertificateRenewer(Behaviour):
         for node in nodes:
             member, pending = all_members[node], self._pending.get(node)
             request = self._key_request(member)
-            if pending is None and (request is None or not is_responsible_for(node)):
-                continue
-            if pending is not None and _has_wanted_keys(pending, member, request):
-                continue
-            grant = self.newest_grant(member)
-            certificate = self._sign(member, replace(grant, expires=min(grant.expires, admin.grant.expires)))
-            used_bytes = self._bytes_for_others(node)
-            if used_bytes == 0 or used_bytes + len(certificate.document.raw) <= ANNEX_BYTES:
-                self._pending[node] = certificate
+            is_new_request = pending is None and request is not None and is_responsible_for(node)
+            if is_new_request or (pending is not None and not _has_wanted_keys(pending, member, request)):
+                grant = self.newest_grant(member)
+                self._try_add(self._sign(member, replace(grant, expires=min(grant.expires, admin_expires))))
 
-    def _renew_expiring(self, admin: AdminCertificate) -> None:
+    def _renew_expiring(self, admin_expires: int) -> None:
         """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex."""
         wall = self._context.wall()
-        until = min(wall + CERTIFICATE_LIFETIME, admin.grant.expires)
+        until = min(wall + CERTIFICATE_LIFETIME, admin_expires)
         halfway = (wall + until) / 2
         is_responsible_for = self._responsibility_test()
         due = [
@@ -282,10 +273,6 @@ class CertificateRenewer(Behaviour):
             and self._directory.is_up(member.key)
             and is_responsible_for(member.key)
         ]
-        free_bytes = ANNEX_BYTES - sum(len(each.document.raw) for each in self._pending.values())
         for member in sorted(due, key=lambda member: member.certified.expires):
-            certificate = self._sign(member, replace(member.certified.grant, expires=until))
-            free_bytes -= len(certificate.document.raw)
-            if free_bytes < 0 and self._pending:
+            if not self._try_add(self._sign(member, replace(member.certified.grant, expires=until))):
                 break
-            self._pending[member.key] = certificate

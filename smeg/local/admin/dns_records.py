@@ -1,23 +1,16 @@
 """Handles the commands by which an admin adds and removes DNS records and split DNS domains.
 
 All records are one mesh-wide setting: a last-writer-wins map from a record's key to a `RecordWrite`, which has the
-record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone.
+record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone. A *site*
+names the location of a shared subnet, and so tells overlapping subnets apart.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
 
-from smeg.commands.names import (
-    ADD_NAME,
-    FORWARD_DOMAIN,
-    REMOVE_NAME,
-    AddRecordRequest,
-    ChangedName,
-    ForwardDomainRequest,
-    RecordArguments,
-    TargetArguments,
-)
+from smeg.commands import names as commands
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.signed_settings import MAX_VALUE_BYTES
@@ -29,19 +22,13 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.settings import split_dns_options
-from smeg.model.settings.dns_records import (
-    MAX_NAMES,
-    WILDCARD,
-    DnsRecord,
-    DnsRecords,
-    SplitDnsOptions,
-    full_name,
-    key_of,
-)
+from smeg.model.settings import dns_records, split_dns_options
+from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, SplitDnsOptions
 from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
 from smeg.names.external_domains import endpoint_names
 from smeg.names.record_warnings import access_denied_warning, incomplete_name_warnings, old_version_warnings
+
+_Texts = Iterable[str]
 
 
 class DnsRecordCommands:
@@ -53,44 +40,38 @@ class DnsRecordCommands:
         self._zone = zone
         self._mesh_zones = mesh_zones
 
-    @method_handles(ADD_NAME)
-    def add(self, arguments: AddRecordRequest) -> Change[ChangedName]:
+    @method_handles(commands.ADD_NAME)
+    def add(self, arguments: commands.AddRecordRequest) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
-        record = self._finder(arguments).name(self._parse_key(arguments["name"]), arguments["target"])
+        record = self._finder(arguments).address_record(self._parse_key(arguments["name"]), arguments["target"])
         if record.is_external and record.is_exact and "." not in record.base:
             raise LocalError("bad-argument", f"{record.key} is a top-level domain", "leave out the dot")
         if record.is_external and record.is_exact and record.base in endpoint_names([self._directory.members]):
             message = f"{record.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
-        change = self._put_record(record, arguments)
-        assert change.response is not None
+        self._check_can_add(record, arguments)
         warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
-        change.response["warnings"] = list(warnings)
-        return change
+        return self._write(record.key, record, warnings=warnings)
 
-    @method_handles(FORWARD_DOMAIN)
-    def forward(self, arguments: ForwardDomainRequest) -> Change[ChangedName]:
+    @method_handles(commands.FORWARD_DOMAIN)
+    def forward(self, arguments: commands.ForwardDomainRequest) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
         key = self._parse_key(arguments["domain"].strip().removesuffix(".") + ".")
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
             raise LocalError("bad-argument", message, "give a domain such as office.lan")
         record = self._finder(arguments).split_dns_record(key, arguments["target"], arguments.get("second"))
-        context, members = self._context, self._directory.all_members()
+        self._check_can_add(record, arguments)
+        members = self._directory.all_members()
         servers = {each: each.text(lambda node: members[node].record.name) for each in record.servers}
-        refused = {each: members_denied_access(context, each) for each in servers}
-        change = self._put_record(record, arguments)
-        assert change.response is not None
-        change.response["servers"] = list(servers.values())
-        change.response["refused"] = list(dict.fromkeys(member for denied in refused.values() for member in denied))
-        change.response["warnings"] = [
-            *(access_denied_warning(denied, servers[each], each.port) for each, denied in refused.items() if denied),
-            *old_version_warnings(context.facts, [record]),
-        ]
-        return change
+        denied = {each: members_denied_access(self._context, each) for each in servers}
+        refused = dict.fromkeys(chain.from_iterable(denied.values()))
+        warnings = [access_denied_warning(names, servers[each], each.port) for each, names in denied.items() if names]
+        warnings += old_version_warnings(self._context.facts, [record])
+        return self._write(record.key, record, servers=servers.values(), refused=refused, warnings=warnings)
 
-    @method_handles(REMOVE_NAME)
-    def remove(self, arguments: RecordArguments) -> Change[ChangedName]:
+    @method_handles(commands.REMOVE_NAME)
+    def remove(self, arguments: commands.RecordArguments) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
         key, writes = self._parse_key(arguments["name"]), self._directory.facts.settings.merged_names.writes
         # A split DNS domain may have a single label, such as `lan`.
@@ -100,34 +81,37 @@ class DnsRecordCommands:
             message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
         live = [each for each in known if each.record is not None]
-        return self._sign_entry((live or known)[0].key, None)
+        return self._write((live or known)[0].key, None)
 
-    def _finder(self, arguments: TargetArguments) -> TargetFinder:
+    def _finder(self, arguments: commands.TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
         zones = [f"{label}.{apex}" for label in labels for apex in apexes]
         return TargetFinder(self._context, zones, arguments.get("site"))
 
     def _parse_key(self, text: str) -> str:
         try:
-            return key_of(text, (self._directory.mesh_name, self._context.mesh), self._zone)
+            return dns_records.key_of(text, (self._directory.mesh_name, self._context.mesh), self._zone)
         except ValueError as error:
             hint = "give a label such as wiki, or a full name such as wiki.example.org or '*.lab.example.org'"
             raise LocalError("bad-argument", f"the name {error}", hint) from None
 
     def _full_name(self, key: str) -> str:
-        return full_name(key, f"{self._directory.mesh_name}.{self._zone}")
+        return dns_records.full_name(key, f"{self._directory.mesh_name}.{self._zone}")
 
-    def _put_record(self, record: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
+    def _check_can_add(self, record: DnsRecord, arguments: commands.TargetArguments) -> None:
         current = self._directory.facts.settings.dns_records.by_key
         if record.is_external and (record.base == self._zone or closest(record.base, self._mesh_zones)):
             raise LocalError("bad-argument", f"{record.base} is reserved for the zones of meshes", "use another domain")
         if record.key not in current:
             self._check_is_unused(record.key)
-            _check_limits(DnsRecords([*current.values(), record]))
+            with_new = DnsRecords([*current.values(), record])
+            if len(with_new.by_key) > MAX_NAMES:
+                raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
+            if len(with_new.external_domains()) > MAX_DOMAINS:
+                raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")
         elif current[record.key] != record and not arguments.get("replace"):
             message = f"{self._full_name(record.key)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
-        return self._sign_entry(record.key, record)
 
     def _check_is_unused(self, key: str) -> None:
         members = self._directory.all_members()
@@ -138,45 +122,43 @@ class DnsRecordCommands:
             if key in (node_id(node), *names_of(member)):
                 message = f"{key} already resolves to the member {member.record.name}"
                 raise LocalError("name-taken", message, "choose another name")
+        # A device resolves both as DEVICE and as DEVICE.PEER.
         label, _, peer = key.partition(".")
         for serving, device in self._context.facts.devices.values():
             if device.name == label and (key == label or peer in names_of(members[device.primary_peer or serving])):
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
-    def _sign_entry(self, key: str, record: DnsRecord | None) -> Change[ChangedName]:
-        """Sign the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict."""
-        signer, merged = self._context.setting_signer, self._directory.facts.settings.merged_names
-        before = merged.writes.get(key)
-        response = ChangedName(
+    def _write(
+        self, key: str, record: DnsRecord | None, servers: _Texts = (), refused: _Texts = (), warnings: _Texts = ()
+    ) -> Change[commands.ChangedName]:
+        """Write the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict."""
+        merged = self._directory.facts.settings.merged_names
+        has_conflict = key in merged.lost
+        is_changed = key not in merged.writes or merged.writes[key].record != record or has_conflict
+        response = commands.ChangedName(
             name=self._full_name(key),
             domain=record.base if record is not None and record.is_external else None,
-            refused=[],
-            servers=[],
-            warnings=[],
-            changed=before is None or before.record != record or key in merged.lost,
+            refused=list(refused),
+            servers=list(servers),
+            warnings=list(warnings),
+            changed=is_changed,
         )
-        if not response["changed"]:
-            return Change(response=response)
+        return Change(documents=self._sign(key, record) if is_changed else (), response=response)
+
+    def _sign(self, key: str, record: DnsRecord | None) -> tuple[bytes, ...]:
+        signer, writes = self._context.setting_signer, self._directory.facts.settings.merged_names.writes
         certificate, _ = self._context.authority.admin()
         admin = certificate.document.hash
         # Whatever the clocks say, a write is later than the write that it replaces.
-        at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
-
-        def value(number: int) -> bytes:
-            writes = {**merged.writes, key: RecordWrite(key, record, (admin, number), at)}
-            packed = pack(writes)
-            if len(packed) > MAX_VALUE_BYTES:  # Drop the tombstones.
-                packed = pack({other: each for other, each in writes.items() if each.record is not None})
-            if len(packed) > MAX_VALUE_BYTES:
-                raise _too_many(f"the DNS records would take more than {MAX_VALUE_BYTES} bytes")
-            return packed
-
-        signed = signer.sign_change(self._directory.setting(SETTING), value)
+        at = min(max(signer.time(), writes[key].at + 1 if key in writes else 0), MAX_TIME)
+        signed = signer.sign_change(
+            self._directory.setting(SETTING),
+            value=lambda number: _pack_within_limit({**writes, key: RecordWrite(key, record, (admin, number), at)}),
+        )
         if record is None or record.forwarding == SplitDnsOptions():
-            return Change(documents=signed.documents, response=response)
+            return signed.documents
         # Publish the port, site and second server first, so that members rarely have the domain without them.
-        documents = *self._sign_dns_options(record, (admin, signed.number)), *signed.documents
-        return Change(documents=tuple(dict.fromkeys(documents)), response=response)
+        return tuple(dict.fromkeys((*self._sign_dns_options(record, (admin, signed.number)), *signed.documents)))
 
     def _sign_dns_options(self, record: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
         directory, state = self._directory, self._directory.setting(split_dns_options.SETTING)
@@ -188,13 +170,16 @@ class DnsRecordCommands:
         return self._context.setting_signer.sign_change(state, lambda _: packed).documents
 
 
+def _pack_within_limit(writes: Mapping[str, RecordWrite]) -> bytes:
+    """Drops the tombstones if they do not fit."""
+    packed = pack(writes)
+    if len(packed) > MAX_VALUE_BYTES:
+        packed = pack({key: each for key, each in writes.items() if each.record is not None})
+    if len(packed) > MAX_VALUE_BYTES:
+        raise _too_many(f"the DNS records would take more than {MAX_VALUE_BYTES} bytes")
+    return packed
+
+
 def _too_many(message: str) -> LocalError:
     hint = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
     return LocalError("too-many-names", message, hint)
-
-
-def _check_limits(records: DnsRecords) -> None:
-    if len(records.by_key) > MAX_NAMES:
-        raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
-    if len(records.external_domains()) > MAX_DOMAINS:
-        raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")

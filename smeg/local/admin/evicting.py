@@ -42,9 +42,9 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
 
     With `with_guests`, `node` may also be the id of a node that was evicted before.
     """
-    directory = context.directory
-    name = arguments["node"]
-    reason = _printable(arguments.get("reason", "").encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore"))
+    directory, name = context.directory, arguments["node"]
+    reason = arguments.get("reason", "").encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore")
+    reason = "".join(character if character.isprintable() else "?" for character in reason)
     with_admitted = arguments.get("with_guests") is True
     node = find_node_or_device(context, name)
     if isinstance(node, FoundDevice):
@@ -79,9 +79,9 @@ def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[E
         member = queue.popleft()
         if member.key not in evictions:
             effects = evictions[member.key] = effects_of_evicting(member, directory.with_hidden, directory.quarantined)
-            # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the
-            # member. Such a member needs an eviction of its own.
-            queue += [each for each in effects.removed if each.certified.parent is None]
+            # A certificate that an admin has renewed has no `parent`: it no longer depends on the admitting node.
+            needs_own_eviction = [each for each in effects.removed if each.certified.parent is None]
+            queue += needs_own_eviction
     return list(evictions.values())
 
 
@@ -119,16 +119,21 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
     by, serial, invite = admin.document, target.certified.serial, target.certified.joined_with
     exempt = key_prefixes(effects.exempt_keys)
     legacy = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
-    # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
-    # invitation stays open, and peers only refuse to admit more nodes with it.
-    with_invite_users = key_prefixes(effects.exempt_keys | effects.other_invite_users)
-    closes_invite = len(with_invite_users) <= MAX_LIST_ENTRIES
-    listed = with_invite_users if closes_invite else exempt
-    permanent = seal_permanent_eviction(mesh, read_as_eviction(legacy), by, secret, listed, closes_invite, at=wall)
+    listed, closes_invite = _keys_to_list(effects)
+    eviction = read_as_eviction(legacy)
+    permanent = seal_permanent_eviction(mesh, eviction, by, secret, staying=listed, closed=closes_invite, at=wall)
     signed = [by, legacy, permanent]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
-        signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, wall))
+        signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, at=wall))
     return [each.raw for each in signed]
+
+
+def _keys_to_list(effects: EvictionEffects) -> tuple[frozenset[bytes], bool]:
+    """The key prefixes that a permanent eviction lists, and whether it closes the node's invitation, for which it has
+    to list all its users. If they are too many, it stays open, and peers only refuse to admit more nodes with it."""
+    with_invite_users = key_prefixes(effects.exempt_keys | effects.other_invite_users)
+    fits = len(with_invite_users) <= MAX_LIST_ENTRIES
+    return with_invite_users if fits else key_prefixes(effects.exempt_keys), fits
 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
@@ -136,10 +141,6 @@ def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEvictio
     earlier = directory.facts.settings.documents.get(node)
     preserved_invites = {each.invite for each in directory.documents(PermanentEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in preserved_invites else None
-
-
-def _printable(text: str) -> str:
-    return "".join(character if character.isprintable() else "?" for character in text)
 
 
 class EvictionEffects(Struct, frozen=True):
@@ -173,34 +174,29 @@ def admitted_transitively(all_members: Mapping[NodeKey, Member], node: NodeKey, 
 def effects_of_evicting(
     target: Member, members: Mapping[NodeKey, Member], quarantined: Mapping[NodeKey, Member]
 ) -> EvictionEffects:
+    """Which of the nodes that `target` has admitted, or that share its invitation, stay and which are removed."""
     all_members = {**members, **quarantined}
     # A node has several certificates after a renewal. The members that it had admitted before depend on the old one.
-    credentials = {
-        certified.credential: certified
-        for member in all_members.values()
-        for certified in member.certified.with_ancestors()
-    }
-    invite = target.certified.joined_with
-
-    def depends_on_target(certified: CertifiedNode) -> bool:
-        return any(each.countersigner == target.key for each in certified.with_ancestors())
-
-    def is_trusted(certified: CertifiedNode) -> bool:
-        return certified.node not in quarantined and (invite is None or certified.joined_with != invite)
-
-    exempt = {each.node for each in credentials.values() if each.countersigner == target.key and is_trusted(each)}
+    certificates = [each for member in all_members.values() for each in member.certified.with_ancestors()]
+    exempt = frozenset(each.node for each in certificates if _is_exempt(each, target) and each.node not in quarantined)
+    invite_users = frozenset(each.node for each in certificates if _is_other_invite_user(each, target))
     # Evicting a quarantined node frees a use of its token. No other eviction may release a node from quarantine.
-    excluded = {} if target.key in quarantined else quarantined
-    other_invite_users = {
-        each.node
-        for each in credentials.values()
-        if invite is not None
-        and each.invite == invite
-        and each.node != target.key
-        and each.node not in excluded
-        and not depends_on_target(each)
-    }
+    if target.key not in quarantined:
+        invite_users = invite_users.difference(quarantined)
     admitted = admitted_by(all_members, target.key)
     staying = tuple(member for member in admitted if member.key in exempt)
     removed = tuple(member for member in admitted if member.key not in exempt)
-    return EvictionEffects(target, staying, removed, frozenset(exempt), frozenset(other_invite_users))
+    return EvictionEffects(target, staying, removed, exempt_keys=exempt, other_invite_users=invite_users)
+
+
+def _is_exempt(certified: CertifiedNode, target: Member) -> bool:
+    """Whether `target` has admitted this node, and not with its own invitation."""
+    invite = target.certified.joined_with
+    return certified.countersigner == target.key and (invite is None or certified.joined_with != invite)
+
+
+def _is_other_invite_user(certified: CertifiedNode, target: Member) -> bool:
+    """Whether another node has used the invitation of `target`, and its certificate does not depend on `target`."""
+    if certified.invite is None or certified.invite != target.certified.joined_with or certified.node == target.key:
+        return False
+    return all(each.countersigner != target.key for each in certified.with_ancestors())

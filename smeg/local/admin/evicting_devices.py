@@ -1,7 +1,8 @@
 """Signs an admin's eviction of a device, which may belong to any peer.
 
 It is published in two formats (`smeg/model/devices/evictions.py`): as a mesh-wide setting, which outlasts the admin's
-membership, and in an annex of the admin's node, which is all that release 1.3 and older read.
+membership, and in an annex, a signed document that the admin's node publishes beside its record. Release 1.3 and older
+read only the annex. The `facts` are the state that is derived from the mesh's documents.
 """
 
 from __future__ import annotations
@@ -14,8 +15,7 @@ from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.evictions import LABEL as EVICTED
-from smeg.model.devices.evictions import MAX_EVICTED, read_evictions, setting_name, setting_value, signed_body
+from smeg.model.devices.evictions import LABEL, MAX_EVICTED, read_evictions, setting_name, setting_value, signed_body
 from smeg.model.mesh_facts import MeshFacts
 from smeg.schedule import Schedule
 
@@ -26,24 +26,25 @@ def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: st
         "evicted": device.name,
         "peer": node_id(peer),
         "tunnels": [wireguard_text(device.wireguard)],
-        "guests": [],
+        "guests": [],  # A device admits no members.
         "ended_tokens": [],
         "warnings": [],
         "changed": True,
     }
-    before, _ = read_evictions(mesh, annexes.body(EVICTED))
-    if device.wireguard in before:
+    already_evicted, _ = read_evictions(mesh, annexes.body(LABEL))
+    if device.wireguard in already_evicted:
+        # The earlier command may have failed to save the eviction, and then this one must not report success.
         context.committer.raise_if_write_failed()
         return Change(response={**response, "changed": False})
-    keys = keys_to_evict(context.facts, before, device)
+    keys = keys_to_evict(context.facts, already_evicted, device)
     documents = _sign_setting(context, device.wireguard, reason)
-    annexes.set(EVICTED, signed_body(mesh, *context.authority.admin(), keys))
+    annexes.set(LABEL, signed_body(mesh, *context.authority.admin(), keys))
     return Change(documents=documents, response=response, waits_for_annexes=True, retry=True)
 
 
 def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], device: Device) -> frozenset[bytes]:
-    """The keys from `before` and that of `device`. If they do not fit into one annex, keys that no peer lists any more
-    are dropped. Raises `LocalError`."""
+    """The keys from `before` and that of `device`. If they do not fit into one annex, only those of devices that a peer
+    still lists (`listings_with_evicted`) are kept. Raises `LocalError`."""
     keys = before | {device.wireguard}
     if len(keys) > MAX_EVICTED:
         keys &= {*facts.listings_with_evicted, device.wireguard}
@@ -65,7 +66,7 @@ class DeviceEvictionUpgrade(Behaviour):
         # The setting that a command has signed may not be in the directory yet.
         if context.committer.blocks_commands or context.committer.has_failed_changes:
             return []
-        in_annex, _ = read_evictions(context.mesh, context.publisher.annexes.body(EVICTED))
+        in_annex, _ = read_evictions(context.mesh, context.publisher.annexes.body(LABEL))
         missing = in_annex - directory.facts.settings.evicted_devices - self._signed
         if missing and not directory.is_catching_up and context.authority.is_admin():
             for key in sorted(missing):
@@ -75,11 +76,13 @@ class DeviceEvictionUpgrade(Behaviour):
 
 
 def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[bytes, ...]:
-    directory = context.directory
-    names = (
-        f"{device.name}.{directory.members[device.primary_peer or peer].record.name}"
-        for peer, device in context.facts.devices.values()
-        if device.wireguard == key
-    )
-    value = setting_value(next(names, ""), reason)
-    return context.setting_signer.sign_change(directory.setting(setting_name(key)), lambda _: value).documents
+    state, value = context.directory.setting(setting_name(key)), setting_value(_device_name(context, key), reason)
+    return context.setting_signer.sign_change(state, lambda _: value).documents
+
+
+def _device_name(context: MeshContext, key: bytes) -> str:
+    """DEVICE.PEER, with the device's primary peer even if a backup peer serves it. Empty if no peer serves it."""
+    for serving, device in context.facts.devices.values():
+        if device.wireguard == key:
+            return f"{device.name}.{context.directory.members[device.primary_peer or serving].record.name}"
+    return ""

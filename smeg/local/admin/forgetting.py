@@ -1,7 +1,7 @@
 """Handles `forget`, by which an admin removes dead members without locking them out or revoking their tokens.
 
-The admin signs a `Forgetting`, which lists the newest signed record of each of these members. A node is excluded until
-it publishes a newer record. So a machine that was only switched off or partitioned learns of it, signs a new record,
+The admin signs a document that lists the newest signed record of each of these members. A node is excluded until it
+publishes a newer record. So a machine that was only switched off or partitioned learns of it, signs a new record,
 and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its use count.
 
 Older releases ignore the document, and still list these members as dead. Every kind of removal that they understand
@@ -37,7 +37,7 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     name, seconds = arguments.get("node"), arguments.get("dead_for")
     if (name is None) == (seconds is None):
         raise LocalError("bad-argument", "give either a node, or how long members must have been offline")
-    admin, secret = context.authority.admin()
+    context.authority.require_admin()
     _check_connected(directory)
     dead = _find_dead(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
     admins = directory.admin_nodes()
@@ -45,18 +45,25 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     if name is not None and dead and not targets:
         hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
         raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
-    records = [member.record for member in targets] if not arguments.get("dry_run") else []
-    batches = (records[at : at + MAX_LIST_ENTRIES] for at in range(0, len(records), MAX_LIST_ENTRIES))
-    documents = [seal_forgotten_records(context.mesh, admin.document, secret, batch, wall).raw for batch in batches]
+    documents = _sign_forgetting(context, targets, wall) if targets and not arguments.get("dry_run") else ()
     live = (member for key, member in directory.members.items() if not directory.is_pruned(key))
+    on_older_release = [member for member in live if member.record.protocol < Since.FORGETTING]
     response: Forgotten = {
         "forgotten": _name_rows(targets),
         "admins": _name_rows([member for member in dead if member.key in admins]),
-        "older": _name_rows([member for member in live if targets and member.record.protocol < Since.FORGETTING]),
+        "older": _name_rows(on_older_release) if targets else [],
         "warnings": stale_reference_warnings(directory, targets, wall),
         "changed": bool(documents),
     }
-    return Change(documents=(admin.document.raw, *documents) if documents else (), response=response)
+    return Change(documents=documents, response=response)
+
+
+def _sign_forgetting(context: MeshContext, targets: list[Member], wall: int) -> tuple[bytes, ...]:
+    admin, secret = context.authority.admin()
+    records = [member.record for member in targets]
+    batches = (records[at : at + MAX_LIST_ENTRIES] for at in range(0, len(records), MAX_LIST_ENTRIES))
+    signed = (seal_forgotten_records(context.mesh, admin.document, secret, batch, wall).raw for batch in batches)
+    return admin.document.raw, *signed
 
 
 def _check_connected(directory: MemberDirectory) -> None:
@@ -68,7 +75,7 @@ def _check_connected(directory: MemberDirectory) -> None:
 
 
 def _dead_before(directory: MemberDirectory, cutoff: int) -> list[Member]:
-    """The members that have been dead since `cutoff` (Unix seconds) or longer."""
+    """The members that have been dead since `cutoff` (Unix seconds) or longer, including hidden (ephemeral) ones."""
     members = directory.with_hidden
     return [members[key] for key, since in directory.dead_since.items() if since <= cutoff and key in members]
 
@@ -89,7 +96,7 @@ def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
     if directory.is_pruned(member.key):
         return [member]
     evict = f"`smeg-cli evict {directory.mesh_name} {text}`"
-    if member.key in directory.quarantined:
+    if member.key in directory.quarantined:  # It has joined with an overused token.
         raise LocalError("not-dead", f"{member.record.name} is in quarantine", f"remove it with {evict}")
     hint = f"wait until `smeg-cli members` shows it as offline; run `smeg-cli leave-mesh` there; or use {evict}"
     raise LocalError("not-dead", f"{member.record.name} is not known to be offline", hint)
@@ -117,6 +124,7 @@ class RejoinIfForgotten(Behaviour):
             return []
         directory, publisher = self._context.directory, self._context.publisher
         if (forgotten := directory.forgotten.get(directory.own)) is not None:
+            # Sign a new record first. It can be presented only once the directory lists this node again.
             publisher.writer.supersede(forgotten.record)
             return []
         self._was_forgotten = False

@@ -73,7 +73,7 @@ def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> li
 
 def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]) -> list[TokenRow]:
     directory = context.directory
-    users, uses, cancelled = _current_users(directory), directory.uses(), _cancelled(directory)
+    users, uses, cancelled = _current_users(directory), directory.use_counts(), _cancelled(directory)
     rows: list[TokenRow] = []
     for key, invitation in invites.items():
         rows.append(
@@ -179,7 +179,7 @@ class TokenExpiry(Behaviour):
 def _use_counts(directory: MemberDirectory) -> dict[bytes, int]:
     """Members do not count garbage-collected users. So these count here only if the token will be retired soon."""
     if directory.with_hidden.all_support_retiring:
-        return directory.uses()
+        return directory.use_counts()
     return {key: len(users) for key, users in directory.users_by_invite().items()}
 
 

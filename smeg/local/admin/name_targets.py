@@ -36,7 +36,7 @@ class TargetFinder:
         self._zones = zones
         self._site = label_or_text(site or "")
 
-    def name(self, key: str, text: str) -> DnsRecord:
+    def address_record(self, key: str, text: str) -> DnsRecord:
         """The record that gives the name `key` to the target in `text`."""
         target = self._find(text)
         if self._site and not isinstance(target, SubnetHost):
