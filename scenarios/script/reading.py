@@ -259,8 +259,8 @@ class ScriptReader(YamlReader):
     def _scalar(self, node: Node, location: str, kind: ValueType) -> Iterator[Any]:
         """Yield the value of a scalar, or report an error."""
         if kind.prose and isinstance(node, ScalarNode):
-            return self._value(node, location, kind.expected, lambda text: kind.read(node.value))
-        return self._value(node, location, kind.expected, lambda text: kind.read(text or ""))
+            return iter(self._value(node, location, kind.expected, lambda text: kind.read(node.value)))
+        return iter(self._value(node, location, kind.expected, lambda text: kind.read(text or "")))
 
     def _optional(self, entries: Entries, key: str, kind: ValueType, default: object) -> object:
         if key not in entries:

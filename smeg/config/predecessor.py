@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
@@ -40,8 +40,6 @@ EXIT_WARNING = (
     "this makes the node an exit node, to which others may send their internet traffic; leave it out if that is not "
     "intended"
 )
-_EXTERNAL_DISCOVERY = ("public", "dns")
-"""Values of `ipDiscovery` with which the predecessor asked an outside service."""
 _KEYS = {key.name: key for key in KEYS}
 _SMEGMESH_ONLY_KEYS = {*_KEYS, MESHES} - {
     "role", "publicEndpoint", "advertiseRoutes", "advertiseDefaults", "keepAliveWg", "logLevel", "heartBeatInterval",
@@ -69,50 +67,56 @@ class Translation:
     """The new file."""
 
 
+class _NewKey(NamedTuple):
+    name: str = ""
+    """Empty if the old key is left out."""
+    value: str = ""
+    why: str = ""
+
+
 def is_predecessor_file(text: str) -> bool:
     """Whether a file has keys that only smegd knew, and none that only smegmesh knows."""
     try:
         names = {name for _, name, _ in _entries(_parse_mapping(text))}
     except LocalError:
         return False
-    old = {*NO_LONGER_USED, *RENAMED, NESTING_KEY} - {"timeout"}
-    return bool(names & old) and not names & _SMEGMESH_ONLY_KEYS
+    # `timeout` is too common a key to identify a file of smegd.
+    smegd_only_keys = {*NO_LONGER_USED, *RENAMED, NESTING_KEY} - {"timeout"}
+    return bool(names & smegd_only_keys) and not names & _SMEGMESH_ONLY_KEYS
 
 
 def translate(text: str) -> Translation:
     """Translate the predecessor's file, key by key. Raises `LocalError` (`bad-configuration`)."""
-    settings: dict[str, str] = {}
+    new_lines: dict[str, str] = {}
     rows = []
     for line, name, node in _entries(_parse_mapping(text)):
-        row = TranslatedKey(line, name, _display_value(node), *_translate_key(name, node))
-        target, _, _ = row.now.partition(":")
-        if target in settings:
-            row = TranslatedKey(line, name, row.value, "", f"{target} is already set")
-        elif target:
-            settings[target] = row.now
-        rows.append(row)
-    return Translation(tuple(rows), "".join(f"{settings[key.name]}\n" for key in KEYS if key.name in settings))
+        new = _translate_key(name, node)
+        if new.name in new_lines:
+            new = _NewKey(why=f"{new.name} is already set")
+        if new.name:
+            new_lines[new.name] = f"{new.name}: {new.value}"
+        rows.append(TranslatedKey(line, name, _display_value(node), now=new_lines.get(new.name, ""), why=new.why))
+    return Translation(tuple(rows), "".join(f"{new_lines[key.name]}\n" for key in KEYS if key.name in new_lines))
 
 
-def _translate_key(name: str, node: Node) -> tuple[str, str]:
-    """Returns the line for the new file, and the explanation. Either may be empty."""
+def _translate_key(name: str, node: Node) -> _NewKey:
     if name == "stubWg" and _is_one_of(node, "true"):
-        return "backend: dry-run", ""
+        return _NewKey("backend", "dry-run")
     if name == "stubWg":
-        return "", "interfaces are made unless `backend: dry-run` is set"
-    if name == "ipDiscovery" and _is_one_of(node, *_EXTERNAL_DISCOVERY):
-        return "ipDiscovery: peers", "a node learns its address from other peers, not an outside service"
-    target = RENAMED.get(name, name)
-    key = _KEYS.get(target)
+        return _NewKey(why="interfaces are made unless `backend: dry-run` is set")
+    if name == "ipDiscovery" and _is_one_of(node, "public", "dns"):
+        return _NewKey("ipDiscovery", "peers", why="a node learns its address from other peers, not an outside service")
+    new_name = RENAMED.get(name, name)
+    key = _KEYS.get(new_name)
     if key is None:
-        return "", NO_LONGER_USED.get(name, "not a key of the predecessor either")
+        return _NewKey(why=NO_LONGER_USED.get(name, "not a key of the predecessor either"))
     try:
-        setting = f"{target}: {value_text(_parse_value(key, node))}"
+        value = value_text(_parse_value(key, node))
     except ValueError as error:
-        return "", f"{target} {error}; expected {key.type.expected}"
-    if setting == "advertiseDefaults: true":
-        return setting, EXIT_WARNING
-    return setting, "" if target == name else f"now called {target}"
+        return _NewKey(why=f"{new_name} {error}; expected {key.type.expected}")
+    if new_name == "advertiseDefaults" and value == "true":
+        return _NewKey(new_name, value, why=EXIT_WARNING)
+    return _NewKey(new_name, value, why="" if new_name == name else f"now called {new_name}")
 
 
 def _parse_value(key: Key, node: Node) -> Any:
@@ -127,7 +131,6 @@ def _is_one_of(node: Node, *words: str) -> bool:
 
 
 def _scalar_text(node: Node) -> str | None:
-    """Raises `ValueError`."""
     if not isinstance(node, ScalarNode):
         raise ValueError(f"is {describe_node(node)}")
     return scalar(node)
@@ -138,7 +141,7 @@ def _display_value(node: Node) -> str:
     return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else describe_node(node)
 
 
-def _parse_mapping(text: str) -> MappingNode | None:
+def _parse_mapping(text: str) -> MappingNode:
     mistakes: list[str] = []
 
     def report(line: int, what: str, expected: str) -> None:
@@ -148,16 +151,15 @@ def _parse_mapping(text: str) -> MappingNode | None:
     if mistakes or (node is not None and not isinstance(node, MappingNode)):
         problem = "; ".join(mistakes) or "the file is not a mapping"
         raise LocalError("bad-configuration", problem, "use YAML with one `key: value` per line")
-    return node if isinstance(node, MappingNode) else None
+    return node if isinstance(node, MappingNode) else MappingNode("tag:yaml.org,2002:map", [])
 
 
-def _entries(mapping: MappingNode | None, nested: bool = False) -> Iterator[tuple[int, str, Node]]:
+def _entries(mapping: MappingNode, nested: bool = False) -> Iterator[tuple[int, str, Node]]:
     """The line, name and value of every key, including those within `baseConfiguration`."""
-    if mapping is None:
-        return
     for name_node, node in mapping.value:
         name = shown_key(name_node.value) if isinstance(name_node, ScalarNode) else "?"
         if name == NESTING_KEY and isinstance(node, MappingNode) and not nested:
+            # The nesting key is listed without a value, because its keys follow one by one.
             yield line_of(name_node), NESTING_KEY, ScalarNode("tag:yaml.org,2002:str", "")
             yield from _entries(node, nested=True)
         else:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Any
 
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from smeg.config.command_keys import Options
 from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED, OTHER_VPN_KEYS
 from smeg.config.keys import KEYS, MAX_FILE_LENGTH, MAX_MESHES, MESHES, PER_MESH_KEYS
@@ -93,9 +92,13 @@ class ParsedFile(YamlReader):
                 self._report_non_mapping(item, path, f"a mapping of some of {names}")
 
     def _read_key(self, key: Key, path: str, node: Node, values: dict[str, Any]) -> None:
-        if not key.max_values:
-            values.update((key.field, value) for value in self._value(node, path, key.type.expected, key.type.check))
-            return
+        is_list = key.max_values > 0
+        if is_list:
+            values[key.field] = self._read_list(key, path, node)
+        elif valid := self._value(node, path, key.type.expected, key.type.check):
+            values[key.field] = valid[0]
+
+    def _read_list(self, key: Key, path: str, node: Node) -> tuple[object, ...]:
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if isinstance(node, ScalarNode) and node.value.strip().lower() == "none" and key.may_be_none:
             nodes = []
@@ -109,19 +112,18 @@ class ParsedFile(YamlReader):
                 key.type.check_list(found)
             except ValueError as error:
                 self.add_mistake(line_of(node), path, str(error), key.type.expected)
-        values[key.field] = tuple(found)
+        return tuple(found)
 
-    def _item(self, key: Key, path: str, node: Node) -> Iterator[object]:
-        """Like `_value`, for one item of a list. An item may be a mapping of options."""
+    def _item(self, key: Key, path: str, node: Node) -> list[object]:
+        """The value of a list item, which may be a mapping of options. Empty after recording an error."""
         if key.type.check_mapping is None or not isinstance(node, MappingNode):
-            yield from self._value(node, path, key.type.expected, key.type.check)
-            return
+            return self._value(node, path, key.type.expected, key.type.check)
         entries = self._entries(node, path, key.type.expected)
         try:
-            options: Options = {name: _option_value(name, item) for name, (_, item) in entries.items()}
-            yield key.type.check_mapping(options)
+            return [key.type.check_mapping({name: _option_value(name, item) for name, (_, item) in entries.items()})]
         except ValueError as error:
             self.add_mistake(line_of(node), path, str(error), key.type.expected)
+            return []
 
     def _report_unknown(self, line: int, name: str, value: Node, prefix: str, allowed: _AllowedKeys) -> None:
         if name in NO_LONGER_USED:
@@ -147,11 +149,12 @@ def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:
     """The key that was probably meant by an unknown one. Empty if it resembles none."""
     bare = re.sub("[-_]", "", name[:64]).lower()
     equivalent = OTHER_VPN_KEYS.get(bare, "")
-    first_key = re.split("[ ,]", equivalent)[0]
-    # `advertise-routes: true` means advertiseRoutes. With a prefix as its value it is Tailscale's option, which is
-    # called `advertise` here.
+    # The equivalent may be a sentence that begins with the key: "exitUse to use an exit node, or …".
+    is_equivalent_allowed = re.split("[ ,]", equivalent)[0] in allowed.keys
+    # `advertise-routes: true` is a misspelt advertiseRoutes. With a prefix as its value, it is Tailscale's option.
     is_boolean = isinstance(value, ScalarNode) and value.value.lower() in ("true", "false")
-    if first_key in allowed.keys and not (is_boolean and bare in allowed.normalised):
+    is_misspelt_flag = is_boolean and bare in allowed.normalised
+    if is_equivalent_allowed and not is_misspelt_flag:
         return equivalent
     near = get_close_matches(bare, allowed.normalised, 1)
     return allowed.normalised[near[0]] if near else ""

@@ -1,7 +1,4 @@
-"""Compares a configuration file that was read again with the configuration of the running daemon.
-
-Some keys take effect at once, and others only after a restart.
-"""
+"""Compares a configuration file that was read again with the configuration of the running daemon."""
 
 from __future__ import annotations
 

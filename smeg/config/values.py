@@ -1,7 +1,8 @@
 """Validates and converts configuration values, with one function for each type.
 
-A validator (`Check`) gets the text that the user wrote, or None for an empty value, and raises `ValueError`. The
-message is printed between the name of the key and the expected type, so "is 'x'" can be a complete message.
+A validator (`Check`) gets the text that the user wrote: None for `key:` without a value, which is always an error, and
+"" for `key: ""`, which unsets some keys. It raises `ValueError` with a message that is printed between the name of the
+key and the expected type, so "is 'x'" can be a complete message.
 """
 
 from __future__ import annotations
@@ -191,7 +192,7 @@ def accepted_domain(value: str | None) -> str:
 
 
 def group(value: str | None) -> str:
-    """The name of a Unix group, which need not exist, or "" if the value is empty or `none`."""
+    """The name of a Unix group, which need not exist, or "" for `""` and `none`."""
     text = normalised_text(value) if value != "" else ""
     if text in ("", "none"):
         return ""
@@ -222,9 +223,9 @@ def private_address(value: str | None) -> IPv4Address | IPv6Address:
 
 
 def member_ipv4(value: str | None) -> IPv4Address | None:
-    """An IPv4 address, or None for `auto`. A prefix length, as in a file of wg-quick, is ignored."""
-    text = normalised_text(value) if value != "" else "auto"
-    if text.lower() in ("auto", "none"):
+    """An IPv4 address, or None for `auto`, `none` and `""`. A prefix length, as wg-quick has it, is ignored."""
+    text = normalised_text(value) if value != "" else ""
+    if text.lower() in ("", "auto", "none"):
         return None
     found = address(re.sub(r"/([12]?[0-9]|3[0-2])$", "", text))
     if isinstance(found, IPv6Address):

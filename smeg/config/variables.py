@@ -27,6 +27,7 @@ from smeg.text_decoding import one_line_problem
 TOKEN_VARIABLE = "SMEG_TOKEN"
 """Holds a join token. There is no such key, because the configuration file is not secret."""
 _MESHES_VARIABLE = "SMEG_MESHES"
+"""Holds the YAML under `meshes`. It is the only configuration variable without a `Key`."""
 _KEYS_BY_VARIABLE = {key.variable: key for key in KEYS}
 _QUOTED = re.compile(r"""(["'])(?P<inside>[^"']*,[^"']*)\1""")
 """A comma-separated list in quotes."""
@@ -40,7 +41,8 @@ def with_variables(config: Config, environ: Mapping[str, str]) -> Config:
     """Apply the variables to a configuration. Raises `LocalError` (`bad-configuration`) with a line for each error."""
     mistakes = []
     for variable in given_variables(environ):
-        parsed, errors = _parse_variable(_KEYS_BY_VARIABLE.get(variable), environ[variable].strip())
+        key, text = _KEYS_BY_VARIABLE.get(variable), environ[variable].strip()
+        parsed, errors = _parse_value(key, text) if key is not None else _parse_yaml(MESHES, text)
         mistakes += [f"{variable}: {error}" for error in errors]
         meshes = {mesh: {**config.meshes.get(mesh, {}), **values} for mesh, values in parsed.meshes.items()}
         config = replace(config, **parsed.values, meshes={**config.meshes, **meshes})
@@ -53,19 +55,24 @@ def with_variables(config: Config, environ: Mapping[str, str]) -> Config:
     return replace(config, token=Secret(token.encode(errors="surrogateescape"))) if token else config
 
 
-def _parse_variable(key: Key | None, text: str) -> tuple[ParsedFile, list[str]]:
-    """Parse a value as a file with only that key, and list its errors. `SMEG_MESHES` has no `Key`, and is YAML."""
-    name, advice = key.name if key else MESHES, ""
-    if key and _is_comma_separated(key) and (quoted := _QUOTED.fullmatch(text)):
+def _parse_value(key: Key, text: str) -> tuple[ParsedFile, list[str]]:
+    """Like `_parse_yaml`, for a value that may also be plain text or a comma-separated list."""
+    if _is_comma_separated(key) and (quoted := _QUOTED.fullmatch(text)):
         text = quoted["inside"]  # `docker run --env-file` leaves the quotes around a value.
-    if key and not _is_yaml(key, text):
-        if mistake := one_line_problem(text):
-            return read(""), [mistake]
-        if _is_comma_separated(key) and _WRONG_SEPARATOR.search(text):
-            advice = " (separate the values by commas)"
-        text = _as_yaml(key, text)
-    parsed = read(f"{name}:\n" + "".join(f"  {line}\n" for line in text.splitlines()))
-    return parsed, [re.sub(f"^({name}|file): ", "", each) + advice for _, each in parsed.mistakes]
+    if _is_yaml(key, text):
+        return _parse_yaml(key.name, text)
+    if mistake := one_line_problem(text):
+        return read(""), [mistake]
+    parsed, errors = _parse_yaml(key.name, _as_yaml(key, text))
+    if _is_comma_separated(key) and _WRONG_SEPARATOR.search(text):
+        errors = [f"{error} (separate the values by commas)" for error in errors]
+    return parsed, errors
+
+
+def _parse_yaml(name: str, value: str) -> tuple[ParsedFile, list[str]]:
+    """Parse a value as a file that has only the key `name`. Also returns the errors, without their location."""
+    parsed = read(f"{name}:\n" + "".join(f"  {line}\n" for line in value.splitlines()))
+    return parsed, [re.sub(f"^({name}|file): ", "", error) for _, error in parsed.mistakes]
 
 
 def given_variables(environ: Mapping[str, str]) -> list[str]:
@@ -93,7 +100,8 @@ def _closest_variable(variable: str, value: str, known: list[str]) -> str:
         return by_normalised[near[0]]
     # In a short name, one wrong letter or a transposition already falls below the cutoff above.
     for each, name in by_normalised.items():
-        if len(each) == len(normalised) and (sum(map(ne, each, normalised)) == 1 or sorted(each) == sorted(normalised)):
+        has_one_wrong_letter = len(each) == len(normalised) and sum(map(ne, each, normalised)) == 1
+        if has_one_wrong_letter or sorted(each) == sorted(normalised):
             return name
     if TOKEN_PREFIX in value:
         return TOKEN_VARIABLE

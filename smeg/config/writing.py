@@ -101,14 +101,16 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
 
     outer = indent(parsed.mesh_lines, "  ")
     inner = indent(keys, outer + "  ")
+    mesh_entry = [f"{outer}{value_text(mesh)}:", inner + line]
+    meshes_line = parsed.lines.get(MESHES)
     if name in keys:
         lines[keys[name] - 1] = inner + line
     elif mesh in parsed.mesh_lines:
         lines.insert(parsed.mesh_lines[mesh], inner + line)
+    elif meshes_line is None:
+        lines += [f"{MESHES}:", *mesh_entry]
+    elif lines[meshes_line - 1].replace(" ", "") == f"{MESHES}:{{}}":
+        lines[meshes_line - 1 : meshes_line] = [f"{MESHES}:", *mesh_entry]
     else:
-        at = parsed.lines.get(MESHES, len(lines) + 1) - 1
-        is_missing_or_empty = at == len(lines) or lines[at].replace(" ", "") == f"{MESHES}:{{}}"
-        if is_missing_or_empty:
-            lines[at : at + 1] = [f"{MESHES}:"]
-        lines[at + 1 : at + 1] = [f"{outer}{value_text(mesh)}:", inner + line]
+        lines[meshes_line:meshes_line] = mesh_entry
     return "\n".join([*lines, ""])

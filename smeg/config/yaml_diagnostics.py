@@ -6,7 +6,7 @@ PyYAML reports only where it gave up. These heuristics find the line that the us
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 LINE_BREAK = re.compile(r"\r\n|[\n\r\x85\u2028\u2029]")
 """The line breaks of YAML 1.1."""
@@ -14,17 +14,25 @@ _INVISIBLE = "\u200b-\u200f\u202a-\u202e\u2060\ufeff"
 _BLANKS = "\t\xa0\u1680\u2000-\u200a\u202f\u205f\u3000"
 # These patterns are only needed for a file with errors, so they are not compiled at import time.
 _UNUSUAL_WHITESPACE = rf"""(?mx)
-    (?P<indent>^\ *\t[ \t]*) | (?<![^\s\[{{,:-]) (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')
+    (?P<indent>^\ *\t[ \t]*)                              # Indentation that contains a tab.
+    | (?:^|(?<=[\s\[{{,:-]))                              # Where a value can begin,
+      (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')    # a quoted string on one line.
     | (?P<blank>[{_BLANKS}]) | (?P<invisible>[{_INVISIBLE}])"""
-_LINE = r"(?P<indent>[ \t]*)(?:-[ ]+)?(?:(?P<key>[^\s:=#'\"\[{][^:=#]*?):(?:[ ]+|$))?(?P<value>.*?)(?:[ ]+#.*)?"
-"""A line as its author probably meant it: an optional key, a value, and a comment."""
+_LINE = r"""(?x)
+    (?P<indent>[ \t]*) (?:-[ ]+)?                         # The indentation, and the dash of a list item.
+    (?:(?P<key>[^\s:=#'"\[{][^:=#]*?):(?:[ ]+|$))?        # An optional, unquoted key.
+    (?P<value>.*?) (?:[ ]+\#.*)?                          # The value, and an optional comment.
+"""
 _RESERVED = "!&*%@`|>,]}"
 _BRACKETED = r"\[[^\[\]]*\]|\{[^{}]*\}"
 _RESERVED_IN_LIST = r"\[(?:.*,)? *[!&*%@`]"
 _QUOTED = r"\"(?:\\.|[^\"\\])*\"|'(?:''|[^'])*'"
 _WRONG_SEPARATOR = r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)"
-Diagnosis = tuple[str, str]
-"""The mistake, and what to write instead."""
+
+
+class Diagnosis(NamedTuple):
+    mistake: str
+    expected: str
 
 
 def normalise_whitespace(text: str) -> str:
@@ -56,44 +64,49 @@ def _diagnose_line(line: str) -> Diagnosis | None:
     if found is None or not line.strip() or line.lstrip().startswith("#"):
         return None
     if "\t" in found["indent"]:
-        return "the line begins with a tab", "spaces: YAML does not allow tabs there"
+        return Diagnosis("the line begins with a tab", "spaces: YAML does not allow tabs there")
     key, value = found["key"], found["value"]
     if key is None:
-        return _separator_mistake(value) if not line.lstrip().startswith("- ") else _quoting_mistake("", value)
-    mistake = _quoting_mistake(f"{key}: ", value)
-    return mistake and (f"{key[:60]}: {mistake[0]}", mistake[1])
+        is_list_item = line.lstrip().startswith("- ")
+        return _quoting_mistake("", value) if is_list_item else _separator_mistake(value)
+    if diagnosis := _quoting_mistake(f"{key}: ", value):
+        return Diagnosis(f"{key[:60]}: {diagnosis.mistake}", diagnosis.expected)
+    return None
 
 
-def _quoting_mistake(before: str, value: str) -> Diagnosis | None:
+def _quoting_mistake(key_prefix: str, value: str) -> Diagnosis | None:
     """Explain a value that needs quotes, or has them in the wrong places."""
-    if re.match(_QUOTED, value):
-        if not re.sub(_QUOTED, "", value, count=1):
+    shown = value[:60]
+    if quoted := re.match(_QUOTED, value):
+        if quoted[0] == value:
             return None
-        return f"{value[:60]} continues after its closing quote", "one pair of quotes around the whole value"
-    if value[:1] in ('"', "'"):
-        return f"{value[:60]} has no closing quote", "the same quote at the end"
+        return Diagnosis(f"{shown} continues after its closing quote", "one pair of quotes around the whole value")
+    if value.startswith(('"', "'")):
+        return Diagnosis(f"{shown} has no closing quote", "the same quote at the end")
     if re.match(_RESERVED_IN_LIST, value):
-        mistake = f"{value[:60]} contains a character with a special meaning in YAML"
-        return mistake, "quotes around each value in the list"
-    reason = next((why for why, applies in _NEEDS_QUOTES if applies(value)), "")
-    quoted = "'" + value.replace("'", "''") + "'"
-    return (f"{value[:60]} {reason}", f"quotes around it: {before}{quoted}") if reason else None
+        mistake = f"{shown} contains a character with a special meaning in YAML"
+        return Diagnosis(mistake, "quotes around each value in the list")
+    reason = _why_quotes_are_needed(value)
+    escaped = value.replace("'", "''")
+    return Diagnosis(f"{shown} {reason}", f"quotes around it: {key_prefix}'{escaped}'") if reason else None
 
 
-_NEEDS_QUOTES: Sequence[tuple[str, Callable[[str], object]]] = (
-    ("begins with a character that has a special meaning in YAML", lambda value: value[:1] and value[0] in _RESERVED),
-    ("continues after its closing bracket", lambda value: re.match(f"(?:{_BRACKETED}).", value)),
-    ("contains a colon and a space, which make a key in YAML", lambda value: value[:1] not in "[{" and ": " in value),
-    ("ends in a colon, which makes a key in YAML", lambda value: value.endswith(":")),
-)
+def _why_quotes_are_needed(value: str) -> str | None:
+    if value.startswith(tuple(_RESERVED)):
+        return "begins with a character that has a special meaning in YAML"
+    if re.match(f"(?:{_BRACKETED}).", value):
+        return "continues after its closing bracket"
+    if ": " in value and not value.startswith(("[", "{")):
+        return "contains a colon and a space, which make a key in YAML"
+    return "ends in a colon, which makes a key in YAML" if value.endswith(":") else None
 
 
 def _separator_mistake(value: str) -> Diagnosis | None:
     """Explain a line that should be `key: value`."""
     if value.startswith("```"):
-        return "``` is not YAML", "only the lines between the ones with ```"
+        return Diagnosis("``` is not YAML", "only the lines between the ones with ```")
     found = re.fullmatch(_WRONG_SEPARATOR, value)
     if found is None:
         return None
     signs = {":": "has no space after its colon", "=": "has = instead of a colon", "\uff1a": "has a full-width colon"}
-    return f"{value[:60]} {signs[found['sign']]}", f"{found['key']}: {found['value']}"
+    return Diagnosis(f"{value[:60]} {signs[found['sign']]}", f"{found['key']}: {found['value']}")

@@ -125,13 +125,9 @@ def shown_key(name: str) -> str:
 
 
 def describe_node(node: Node) -> str:
-    match node:
-        case ScalarNode():
-            return "empty" if is_empty(node) else "a single value"
-        case SequenceNode():
-            return "a list"
-        case _:
-            return "a mapping"
+    if isinstance(node, ScalarNode):
+        return "empty" if is_empty(node) else "a single value"
+    return "a list" if isinstance(node, SequenceNode) else "a mapping"
 
 
 def line_of(node: Node) -> int:

@@ -6,7 +6,7 @@ is sixty, and `no` may be a name. Each value's validator (`check`) converts the 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import TypeVar
 
 from yaml.nodes import MappingNode, Node, ScalarNode
@@ -76,17 +76,15 @@ class YamlReader:
                 found[name.value] = line, value
         return found
 
-    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], _T]) -> Iterator[_T]:
-        """Yield the validated value of a scalar, or record an error and yield nothing. None can be a valid value."""
-        if not isinstance(node, ScalarNode):
-            self.add_mistake(line_of(node), path, f"is {describe_node(node)}", expected)
-            return
+    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], _T]) -> list[_T]:
+        """A list with the validated value of a scalar, which may be None. After recording an error, an empty list."""
         try:
-            value = check(scalar(node))
+            if not isinstance(node, ScalarNode):
+                raise ValueError(f"is {describe_node(node)}")
+            return [check(scalar(node))]
         except ValueError as error:
             self.add_mistake(line_of(node), path, str(error), expected)
-        else:
-            yield value
+            return []
 
 
 Reader = TypeVar("Reader", bound=YamlReader)

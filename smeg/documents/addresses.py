@@ -22,7 +22,6 @@ MESH_ID = re.compile(r"[a-z2-7]{32}\Z")
 """The form of a mesh id: 160 bits in base32, a DNS label."""
 MAX_COLLISION = 255
 NODE_ID_LENGTH = 52
-"""Characters of a node's id."""
 
 
 def mesh_id(root: bytes) -> str:
@@ -38,10 +37,8 @@ def overlay_prefix(mesh: str) -> IPv6Network:
 
 
 def overlay_address(mesh: str, wireguard: bytes, collision: int = 0) -> IPv6Address:
-    """Derive the address of a WireGuard key in a mesh. A node raises `collision` if one with a lower key has the same.
-
-    Interface id 0 is the subnet-router anycast address (RFC 4291, 2.6.1), so the first hash that is not 0 is taken.
-    """
+    """Derive the address of a WireGuard key in a mesh. If two nodes derive the same address, the one with the higher
+    key increments `collision`. Interface id 0 is skipped: it is the subnet-router anycast address (RFC 4291, 2.6.1)."""
     interface_id = bytes(8)
     attempt = 0
     while interface_id == bytes(8):
@@ -52,7 +49,6 @@ def overlay_address(mesh: str, wireguard: bytes, collision: int = 0) -> IPv6Addr
 
 
 def host_prefix(address: IPv6Address) -> IPv6Network:
-    """The /128 of an address."""
     return prefix(int(address), 128)
 
 

@@ -1,13 +1,17 @@
 """Signs the admin documents other than plain evictions. `removes.py` defines their types, and parses them.
 
-To *seal* is to serialise and sign. In all functions, `by` is the signing admin's certificate, `seed` its secret key,
-and `at` (or else `serial`) the Unix time. The root key can sign admin changes too, under `root_certificate`.
+To *seal* is to serialise and sign. `by` is the signing admin's certificate, and `seed` its secret key. `at` is the Unix
+time of signing. `serial` orders the versions of a document, and in a function without `at` it is also that time.
+
+So that release 0.1 forwards them, all these documents have the wire format of an eviction (`Kind.REMOVE`). In place of
+the evicted node, they name a key that is derived from their contents, the *subject* (`remove_keys.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
+from smeg.documents import remove_keys
 from smeg.documents.certificates import (
     ALL_PREFIXES,
     MAX_TIME,
@@ -19,15 +23,6 @@ from smeg.documents.certificates import (
 )
 from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, Record
-from smeg.documents.remove_keys import (
-    admin_change_key,
-    cancellation_key,
-    confirmation_key,
-    expired_tokens_key,
-    forgotten_records_key,
-    history_list_key,
-    per_admin_key,
-)
 from smeg.documents.removes import (
     AdminChange,
     InviteRevocation,
@@ -36,13 +31,15 @@ from smeg.documents.removes import (
     admin_fields,
     invite_fields,
     key_prefixes,
+    per_admin_fields,
+    period_ending_at,
 )
 from smeg.documents.signing import Document, Kind, encode, seal
-from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, token_fields
+from smeg.documents.token_summary import TokenSummary, token_fields
 
 
 def root_certificate(root: Secret) -> Document:
-    """The deterministic, self-signed admin certificate of the root key."""
+    """The deterministic, self-signed admin certificate under which the root key appoints and removes admins."""
     return new_admin(root, node_key(root), 0, Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=MAX_TIME))
 
 
@@ -64,7 +61,7 @@ def seal_admin_change(
     signer = node_key(seed)
     fields = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial}
     fields |= {"part": part, "parts": parts} if parts > 1 else {}
-    key = admin_change_key(about.key, signer, appoints, part if parts > 1 else None)
+    key = remove_keys.admin_change_key(about.key, signer, appoints, part if parts > 1 else None)
     return seal(Kind.REMOVE, mesh, fields | admin_fields(key, max(serial, about.serial), by, set(still_valid)), seed)
 
 
@@ -73,9 +70,9 @@ def seal_admin_removal(
 ) -> list[Document]:
     """Remove an admin, in as many documents as `still_valid` needs: at most `MAX_PARTS`."""
     hashes = sorted(still_valid)
-    chunks = [hashes[at : at + MAX_LIST_ENTRIES] for at in range(0, max(1, len(hashes)), MAX_LIST_ENTRIES)]
+    chunks = [hashes[start : start + MAX_LIST_ENTRIES] for start in range(0, max(1, len(hashes)), MAX_LIST_ENTRIES)]
     return [
-        seal_admin_change(mesh, about, by, seed, serial, chunk, part=part, parts=len(chunks))
+        seal_admin_change(mesh, about, by, seed, serial, still_valid=chunk, part=part, parts=len(chunks))
         for part, chunk in enumerate(chunks)
     ]
 
@@ -85,7 +82,7 @@ def seal_confirmation(
 ) -> Document:
     """Confirm the membership of these nodes, which all have the same `confirmation_part`. They then stay members even
     if their invitations are used more often than allowed."""
-    fields = admin_fields(confirmation_key(node_key(seed), part), serial, by, key_prefixes(nodes))
+    fields = admin_fields(remove_keys.confirmation_key(node_key(seed), part), serial, by, key_prefixes(nodes))
     return seal(Kind.REMOVE, mesh, {"confirms": part, "at": serial, **fields}, seed)
 
 
@@ -98,19 +95,18 @@ def seal_history_list(
     mesh: str, by: Document, seed: Secret, part: int, serial: int, entries: Iterable[bytes]
 ) -> Document:
     """List ids of audit log entries, so that members notice if one is withheld."""
-    fields = admin_fields(history_list_key(node_key(seed), part), serial, by, entries)
+    fields = admin_fields(remove_keys.history_list_key(node_key(seed), part), serial, by, entries)
     return seal(Kind.REMOVE, mesh, {"at": serial, **fields}, seed)
 
 
 def seal_permanent_eviction(
     mesh: str, eviction: NodeEviction, by: Document, seed: Secret, staying: frozenset[bytes], closed: bool, at: int = 0
 ) -> Document:
-    """Sign a permanent copy of an eviction. Otherwise a later eviction of the same node would replace it, along with
-    its revocation of the invitation and its list of staying nodes."""
+    """Sign a copy of an eviction that no later eviction of the same node replaces. `staying` has the key prefixes of
+    the nodes that remain members. With `closed`, all others that used the same invitation lose their membership."""
     subject, invite = eviction.subject, eviction.invite
-    fields = admin_fields(per_admin_key(subject, invite, node_key(seed)), eviction.serial, by, staying)
-    fields |= invite_fields(invite, closed)
-    return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
+    fields = per_admin_fields(subject, by, seed, serial=eviction.serial, at=at, listed=staying, invite=invite)
+    return seal(Kind.REMOVE, mesh, fields | invite_fields(invite, closed), seed)
 
 
 def seal_invite_revocation(
@@ -123,27 +119,25 @@ def seal_invite_revocation(
     token: TokenSummary | None = None,
 ) -> Document:
     """Revoke the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
-    subject = cancellation_key(invite)
-    fields = admin_fields(per_admin_key(subject, invite, node_key(seed)), at, by, key_prefixes(staying))
-    fields |= invite_fields(invite, closed=True) | token_fields(token)
-    return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
+    subject = remove_keys.cancellation_key(invite)
+    fields = per_admin_fields(subject, by, seed, serial=at, at=at, listed=key_prefixes(staying), invite=invite)
+    return seal(Kind.REMOVE, mesh, fields | invite_fields(invite, closed=True) | token_fields(token), seed)
 
 
 def seal_expired_tokens(
     mesh: str, by: Document, seed: Secret, serial: int, before: int, in_use: Iterable[bytes], at: int
 ) -> Document:
     """List which of the tokens that expired `before` are still `in_use`, at most `MAX_LIST_ENTRIES`."""
-    subject = expired_tokens_key(by.hash, (before - 1) // PERIOD_SECONDS)
-    fields = admin_fields(per_admin_key(subject, b"", node_key(seed)), serial, by, in_use)
-    return seal(Kind.REMOVE, mesh, {"expired": before, "evicted": encode(subject), "at": at, **fields}, seed)
+    subject = remove_keys.expired_tokens_key(by.hash, period_ending_at(before))
+    fields = per_admin_fields(subject, by, seed, serial=serial, at=at, listed=in_use)
+    return seal(Kind.REMOVE, mesh, {"expired": before, **fields}, seed)
 
 
 def seal_forgotten_records(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
     """Remove the dead nodes with these records (`ForgottenRecords`), at most `MAX_LIST_ENTRIES`."""
     listed = {record.hash[:PREFIX_BYTES] for record in records}
-    subject = forgotten_records_key(listed)
-    fields = admin_fields(per_admin_key(subject, b"", node_key(seed)), at, by, listed)
-    return seal(Kind.REMOVE, mesh, {"forgets": True, "evicted": encode(subject), "at": at, **fields}, seed)
+    fields = per_admin_fields(remove_keys.forgotten_records_key(listed), by, seed, serial=at, at=at, listed=listed)
+    return seal(Kind.REMOVE, mesh, {"forgets": True, **fields}, seed)
 
 
 def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
@@ -154,5 +148,5 @@ def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
 def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
     """Whether the admin `by` may have signed this admin change about `about`, and it is stored under the right key.
     There are no admin changes about the root key."""
-    key = admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
+    key = remove_keys.admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
     return about.key != about.root and change.node == key and change.serial >= about.serial

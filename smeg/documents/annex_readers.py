@@ -1,7 +1,7 @@
-"""Provides the decorators that declare the parser of each annex body. Any member can sign any bytes under any label.
+"""Provides decorators for the parsers of annexes, the labelled documents that a node signs and publishes by gossip.
 
-A decorated reader takes the raw body and never raises: a malformed body counts as absent. The annex is still stored and
-forwarded, because a later release may be able to read it.
+Any member can sign any bytes under any label. So a decorated reader never raises: a malformed body counts as absent.
+The annex is still stored and forwarded, because a later release may be able to read it.
 
 To add an annex, give its module a `LABEL` and a function decorated with `@reads_json` or `@reads_bytes`. Then add an
 example to `tests/helpers/odd_annexes.py`, from which the tests derive malformed bodies. A body that is itself a signed
@@ -39,7 +39,7 @@ def reads_bytes(
         def reader(body: bytes) -> Result | Default:
             try:
                 return read(body) if body else otherwise
-            except (ValueError, RemoteError):
+            except (ValueError, msgspec.ValidationError, RemoteError):
                 return otherwise
 
         READERS[label] = reader

@@ -50,9 +50,8 @@ class Annex:
 def seal_annex(mesh: str, node: NodeKey, label: str, counter: int, body: bytes, seed: Secret) -> Document:
     """Sign an annex. Raises `LocalError` (`annex-label`, `annex-too-large`) if no node would accept it."""
     if not label or len(label.encode()) > MAX_LABEL_BYTES or not label.isprintable():
-        raise LocalError(
-            "annex-label", f"{label[:60]!r} cannot be a label", f"1 to {MAX_LABEL_BYTES} bytes of printable text"
-        )
+        hint = f"1 to {MAX_LABEL_BYTES} bytes of printable text"
+        raise LocalError("annex-label", f"{label[:60]!r} cannot be a label", hint)
     fields = {"node": encode(node), "label": label, "counter": counter, "body": encode(body)}
     document = seal(Kind.ANNEX, mesh, fields, seed)
     if len(document.raw) > MAX_DOCUMENT:
@@ -67,15 +66,8 @@ def read_annex(document: Document, fields: Fields | None = None) -> Annex:
     label = fields.text("label", MAX_LABEL_BYTES)
     if not label:
         raise RemoteError("malformed", "the annex has no label")
-    return Annex(
-        document.mesh,
-        document.hash,
-        document.raw,
-        fields.signer("node"),
-        label,
-        fields.integer("counter", 1, MAX_COUNTER),
-        fields.blob("body", MAX_DOCUMENT),
-    )
+    node, counter = fields.signer("node"), fields.integer("counter", 1, MAX_COUNTER)
+    return Annex(document.mesh, document.hash, document.raw, node, label, counter, fields.blob("body", MAX_DOCUMENT))
 
 
 def oldest(by_label: Map[str, Annex]) -> Annex:

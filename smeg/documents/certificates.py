@@ -127,7 +127,7 @@ class Renewal(Struct, frozen=True):
     at: int
     """When the renewed certificate was issued, in seconds since 1970."""
     invite: bytes = b""
-    """Hash of the invitation with which the node has joined; empty if it needed none."""
+    """Hash of the invitation with which the node has joined. It is written and read only together with `host`."""
     host: bytes = b""
     """The key of the countersigner (the peer that admitted the node); empty if no peer did."""
     former: FormerKey | None = None
@@ -227,10 +227,9 @@ def new_countersignature(certificate: Document, by: bytes, at: int, seed: Secret
 def _read_proof(fields: Fields) -> bytes:
     """Empty if the proof is malformed: release 0.1 accepts such a certificate, and members must agree."""
     try:
-        pieces = [from_base64(text) for text in fields.texts("proof", PROOF_BYTES // KEY_BYTES, 2 * KEY_BYTES)]
+        return b"".join(map(from_base64, fields.texts("proof", PROOF_BYTES // KEY_BYTES, 2 * KEY_BYTES)))
     except (RemoteError, ValueError):
         return b""
-    return b"".join(pieces)
 
 
 def _read_renewal(fields: Fields) -> Renewal | None:
@@ -240,7 +239,7 @@ def _read_renewal(fields: Fields) -> Renewal | None:
         former = _read_former(fields)
         if "host" not in fields:
             return Renewal(at, former=former)
-        return Renewal(at, fields.digest("invite"), fields.octets("host", KEY_BYTES), former)
+        return Renewal(at, invite=fields.digest("invite"), host=fields.octets("host", KEY_BYTES), former=former)
     except RemoteError:
         return None
 
@@ -261,39 +260,34 @@ def read_certificate(document: Document, fields: Fields | None = None) -> Certif
     fields = fields or document.fields()
     match document.kind:
         case Kind.ADMIN:
-            return AdminCertificate(
-                document,
-                bytes(fields.signer("root")),
-                fields.signer("key"),
-                fields.integer("serial", 0, MAX_SERIAL),
-                _read_grant(fields),
-            )
+            root, key = bytes(fields.signer("root")), fields.signer("key")
+            serial = fields.integer("serial", 0, MAX_SERIAL)
+            return AdminCertificate(document, root, key, serial, _read_grant(fields))
         case Kind.INVITE:
             return InviteCertificate(
                 document,
-                fields.digest("issuer"),
-                fields.signer("key"),
-                fields.integer("serial", 0, MAX_SERIAL),
-                fields.integer("deadline", 0, MAX_TIME),
-                fields.integer("uses", 1, MAX_USES),
-                _read_grant(fields),
-                fields.integer("term", 0, MAX_TIME, default=0),
+                issuer=fields.digest("issuer"),
+                key=fields.signer("key"),
+                serial=fields.integer("serial", 0, MAX_SERIAL),
+                deadline=fields.integer("deadline", 0, MAX_TIME),
+                uses=fields.integer("uses", 1, MAX_USES),
+                grant=_read_grant(fields),
+                term=fields.integer("term", 0, MAX_TIME, default=0),
             )
         case Kind.NODE:
             return NodeCertificate(
                 document,
-                fields.digest("issuer"),
-                fields.signer("key"),
-                fields.exchange_key("wireguard"),
-                fields.exchange_key("curve"),
-                fields.integer("serial", 0, MAX_SERIAL),
-                _read_grant(fields),
-                _read_proof(fields),
-                _read_renewal(fields),
+                issuer=fields.digest("issuer"),
+                key=fields.signer("key"),
+                wireguard=fields.exchange_key("wireguard"),
+                curve=fields.exchange_key("curve"),
+                serial=fields.integer("serial", 0, MAX_SERIAL),
+                grant=_read_grant(fields),
+                proof=_read_proof(fields),
+                renewal=_read_renewal(fields),
             )
         case Kind.COUNTERSIGNATURE:
-            return Countersignature(
-                document, fields.digest("certificate"), fields.digest("by"), fields.integer("at", 0, MAX_TIME)
-            )
+            certificate, by = fields.digest("certificate"), fields.digest("by")
+            return Countersignature(document, certificate, by, at=fields.integer("at", 0, MAX_TIME))
         case _:
             raise RemoteError("malformed", f"a {document.kind.value} where a certificate belongs")

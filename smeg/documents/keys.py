@@ -130,7 +130,6 @@ def possession_proof(secret: Secret, other: bytes, message: bytes) -> bytes:
 
 
 def _key_bytes(secret: Secret) -> bytes:
-    """The bytes of a secret key. Raises `ValueError` if there are too few or too many."""
     value = secret.reveal()
     if len(value) != KEY_BYTES:
         raise ValueError(f"a key's secret has {KEY_BYTES} bytes")
@@ -141,8 +140,7 @@ def check_ed25519(key: bytes) -> NodeKey:
     """`key` as a `NodeKey`. Raises `RemoteError` if it is not canonical or has a small order.
 
     The eight points of small order have y in {0, 1, -1, ±y8}. On the curve, y8 and -y8 solve d·y⁴ + 2·y² - 1 = 0,
-    because the doubling of a point of order 8 has y = 0 exactly when that holds. This is cheaper than eight
-    comparisons.
+    because the doubling of a point of order 8 has y = 0 exactly when that holds. This beats eight comparisons.
     """
     if len(key) != KEY_BYTES:
         raise RemoteError("bad-key", f"an Ed25519 key has 32 bytes, not {len(key)}")
@@ -172,6 +170,14 @@ def from_base64(text: str) -> bytes:
     if base64(data) != text:
         raise ValueError("not canonical base64")
     return data
+
+
+def from_base64_or_empty(value: object) -> bytes:
+    """Like `from_base64`, for an optional field that is ignored if it is malformed."""
+    try:
+        return from_base64(value) if isinstance(value, str) else b""
+    except ValueError:
+        return b""
 
 
 def wireguard_text(key: bytes) -> str:

@@ -33,25 +33,35 @@ def normalise_pasted(text: str) -> str:
 
 def extract_token(text: str) -> str:
     """The token in a text, without anything around it. If there is no whole one, the part that looks most like a token.
-    Several different tokens are joined by `SEPARATOR`, so that the caller can reject the text."""
-    text = normalise_pasted(text)
-    # `#` is also root's shell prompt, so comments are stripped only if a token remains.
-    if _ANY_VERSION_PREFIX.search(uncommented := without_comments(text)):
-        text = uncommented
-    words = _DELIMITERS.split(text)
-    if not _ANY_VERSION_PREFIX.search("".join(words)):
-        words = _DELIMITERS.split(_decoded_token("".join(words)) or text)
+    Several different tokens are joined by `SEPARATOR`. This never raises: the parser reports all errors."""
+    words = _words(normalise_pasted(text))
+    if tokens := _complete_tokens(words):
+        return SEPARATOR.join(tokens)
     joined = "".join(words)
-    word_ends = set(accumulate(map(len, words)))
-    complete_tokens: dict[str, None] = {}
+    prefix = _ANY_VERSION_PREFIX.search(joined)
+    return joined[prefix.start() :] if prefix is not None else joined
+
+
+def _words(text: str) -> list[str]:
+    """Split a text at its delimiters, after removing comments and any second base64 encoding."""
+    # `#` is also root's shell prompt, so comments are stripped only if a token remains.
+    uncommented = without_comments(text)
+    words = _DELIMITERS.split(uncommented if _ANY_VERSION_PREFIX.search(uncommented) else text)
+    joined = "".join(words)
+    decoded = "" if _ANY_VERSION_PREFIX.search(joined) else _decoded_token(joined)
+    return _DELIMITERS.split(decoded) if decoded else words
+
+
+def _complete_tokens(words: list[str]) -> list[str]:
+    """The distinct tokens in these words. A token may span several, but must end with one, or it may be damaged."""
+    joined, word_ends = "".join(words), set(accumulate(map(len, words)))
+    tokens = []
     for candidate in re.finditer(re.escape(TOKEN_PREFIX), joined):
         start = candidate.start()
         length = token_length(joined[start : start + len(TOKEN_PREFIX) + 4])
-        # A token has to end where a word ends. Otherwise the surplus letters may be damage.
         if length is not None and start + length in word_ends:
-            complete_tokens[joined[start : start + length]] = None
-    prefix = _ANY_VERSION_PREFIX.search(joined)
-    return SEPARATOR.join(complete_tokens) or (joined[prefix.start() :] if prefix is not None else joined)
+            tokens.append(joined[start : start + length])
+    return list(dict.fromkeys(tokens))
 
 
 def without_comments(text: str) -> str:

@@ -10,7 +10,7 @@ import struct
 
 from msgspec import Struct, field
 
-from smeg.documents.keys import from_base64
+from smeg.documents.keys import from_base64_or_empty
 
 DAY = 24 * 3600
 MAX_ONLINE_ENTRIES = 4
@@ -50,10 +50,5 @@ def read_presence_report(packed: bytes) -> PresenceReport | None:
 def presence_report_in(value: object) -> bytes:
     """The report in a field of a record, still packed. A malformed field is ignored, but the record is still accepted:
     older releases accept it, and all replicas must converge."""
-    if not isinstance(value, str) or len(value) > 2 * MAX_PACKED:
-        return b""
-    try:
-        packed = from_base64(value)
-    except ValueError:
-        return b""
-    return packed if read_presence_report(packed) is not None else b""
+    packed = from_base64_or_empty(value)
+    return packed if packed and read_presence_report(packed) is not None else b""

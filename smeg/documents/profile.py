@@ -119,11 +119,8 @@ class NodeProfile(Struct, frozen=True):
     def fields(self) -> dict[str, Any]:
         """The fields for a record. Empty fields are left out."""
         printable = _printable_in_all_releases(self.description)
-        texts = {
-            "alias": self.alias,
-            "description": printable,
-            "text": self.description if printable != self.description else "",
-        }
+        full_text = self.description if printable != self.description else ""
+        texts = {"alias": self.alias, "description": printable, "text": full_text}
         fields: dict[str, Any] = {name: text for name, text in texts.items() if text}
         if self.services:
             fields["services"] = [service.fields() for service in self.services]

@@ -3,6 +3,9 @@
 Only the node itself writes its record, and a sequence number (`counter`) orders the versions. Reading checks form and
 bounds, and `smeg/membership/document_store.py` decides whether a record is accepted.
 
+An admin admits a node by signing its certificate. Or the node signs its own with the key of an admin's invite, and a
+peer admits it with a second signature, the countersignature. `CertifiedNode` is the result of verifying that chain.
+
 A new field goes into `OwnRecord` and `seal_record`, which write it, and into `Record` and `read_record`. It needs a
 default, because older releases do not write it. `smeg/local/record.py` fills in this node's `OwnRecord`.
 """
@@ -21,7 +24,7 @@ from smeg import __version__
 from smeg.documents.addresses import MAX_COLLISION
 from smeg.documents.certificates import MAX_TIME, FormerKey, Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, parse_endpoint
-from smeg.documents.keys import NodeKey, Secret, from_base64
+from smeg.documents.keys import NodeKey, Secret, from_base64_or_empty
 from smeg.documents.presence_reports import DAY, presence_report_in
 from smeg.documents.profile import EMPTY_PROFILE, NodeProfile, read_profile
 from smeg.documents.signing import Document, Fields, Kind, encode, lower_hash_wins, seal
@@ -36,14 +39,14 @@ MAX_VIA = 40
 """Peers in `Record.via`."""
 MAX_EARLIER_HOLDERS = 8
 """Members in `Record.earlier_holders`."""
-MAX_LIST_ENTRIES = 4000
-"""Entries in any list that an admin signs, such as the nodes that stay after an eviction."""
 MAX_CLIENT_REASON = 16
 """Bytes of `Record.client`."""
-MAX_PARTS = 16
-"""The most documents into which one admin list, admin change or setting is split."""
+MAX_LIST_ENTRIES = 4000
+"""The most nodes or hashes that one document signed by an admin can list."""
 PREFIX_BYTES = 8
-"""The length of the key or hash prefixes in the lists that admins sign."""
+"""The length to which such a list shortens each node key or hash."""
+MAX_PARTS = 16
+"""The most documents into which an admin splits a longer list or value."""
 EPHEMERAL_LEASE_SECONDS = DAY
 """The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.lease_end`."""
 NO_SPONSOR = NodeKey(b"")
@@ -69,7 +72,7 @@ class Record(Struct, frozen=True):
     """For clients: first the relay, which is the peer through which the client is reached, then the peers with which
     the client keeps direct tunnels."""
     floor: int = 0
-    """A low-water mark: the annexes of this node with lower counters are void."""
+    """A low-water mark: the annexes of this node (further documents that it signs) with lower counters are void."""
     profile: NodeProfile = EMPTY_PROFILE
     protocol: int = 1
     """The version of gossip that the node understands: see `smeg/gossip_versions.py`."""
@@ -269,14 +272,9 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         "keepalive": own.keepalive,
         "protocol": own.protocol,
     }
-    if own.via:
-        fields["via"] = [encode(key) for key in own.via]
-    if own.floor:
-        fields["floor"] = own.floor
-    if own.client:
-        fields["client"] = own.client
-    if own.earlier_holders:
-        fields["namesakes"] = [encode(key) for key in own.earlier_holders]
+    via, namesakes = [encode(key) for key in own.via], [encode(key) for key in own.earlier_holders]
+    omitted_if_empty = {"via": via, "floor": own.floor, "client": own.client, "namesakes": namesakes}
+    fields |= {name: value for name, value in omitted_if_empty.items() if value}
     if not own.relays:
         fields["relays"] = 0
     if not own.diallable:
@@ -319,7 +317,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         presence_report=presence_report_in(fields.unchecked("attendance")),
         relays=fields.integer("relays", 0, 1, default=1) == 1,
         lease_end=_read_lease_end(fields.unchecked("ends")),
-        tally=_read_tally(fields.unchecked("tally")),
+        tally=from_base64_or_empty(fields.unchecked("tally")),
         version=_read_version(fields.unchecked("version")),
         diallable=protocol < Since.UNDIALLABLE_PEERS or fields.unchecked("diallable") != 0,
     )
@@ -328,14 +326,6 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
 def _read_lease_end(value: object) -> int:
     """0 if the field is malformed: older releases accept such a record, and members must agree."""
     return value if type(value) is int and 0 <= value <= MAX_TIME else 0
-
-
-def _read_tally(value: object) -> bytes:
-    """Empty if it is malformed, as in `_read_lease_end`."""
-    try:
-        return from_base64(value) if isinstance(value, str) else b""
-    except ValueError:
-        return b""
 
 
 def _read_version(value: object) -> str:

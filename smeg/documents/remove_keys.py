@@ -1,8 +1,10 @@
 """Derives the keys under which the replicated map of evictions stores the other admin documents (`removes.py`).
 
 Release 0.1 replicates only that map, which is keyed by node. So each derived key is the Ed25519 key of a node that does
-not exist. Anybody can compute its secret key, but a node that uses one counts as evicted. A document's *subject* is
-the derived key that it names in place of an evicted node.
+not exist. Anybody can compute its secret key, but a node that uses one counts as evicted.
+
+Some functions return a storage key. The others return a *subject*: the key that a document names in place of an evicted
+node. Such a document is stored under `per_admin_key(subject, …)`. Unless noted, `by` is the signing admin's public key.
 """
 
 from __future__ import annotations
@@ -18,38 +20,37 @@ HISTORY_LISTS = 16
 
 
 def per_admin_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
-    """The storage key for a subject and the admin `by`, so that no other admin can replace the document. `invite` is
-    the hash of the invitation that the document revokes, or empty."""
+    """A storage key that no other admin can write to. `invite` is the hash of a revoked invitation, or empty."""
     return _derive_key("smeg-evict", subject + by + invite)
 
 
 def cancellation_key(invite: bytes) -> NodeKey:
-    """The subject of an `InviteRevocation`."""
+    """The subject for the revocation of the invitation with this hash."""
     return _derive_key("smeg-cancel", invite)
 
 
 def forgotten_records_key(records: Iterable[bytes]) -> NodeKey:
-    """The subject of a `ForgottenRecords` (a list of dead nodes). It depends on the list, so no other replaces it."""
+    """The subject for a list of dead nodes to remove. It depends on the list, so that no other list replaces it."""
     return _derive_key("smeg-forget", b"".join(sorted(records)))
 
 
 def expired_tokens_key(by: bytes, period: int) -> NodeKey:
-    """The subject of an `ExpiredTokens`. `by` is the hash of the admin's certificate."""
+    """The subject for tokens that expired in the `period`th 90 days since 1970. `by` is a certificate's hash."""
     return _derive_key("smeg-expired", by + period.to_bytes(8))
 
 
 def setting_key(setting: str, version: int, part: int) -> NodeKey:
-    """The subject of a `SettingPart`. Versions alternate between two sets of keys, to preserve the previous one."""
+    """The subject for a part of a setting. Versions alternate between two subjects, to preserve the previous one."""
     return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 
 
 def confirmation_key(by: bytes, part: int) -> NodeKey:
-    """The key of an admin's list of confirmed members."""
+    """The storage key of a list of members that stay even if their invitations were used too often."""
     return _derive_key("smeg-confirm", by + bytes([part]))
 
 
 def history_list_key(by: bytes, part: int) -> NodeKey:
-    """The key of an admin's list of audit log entries."""
+    """The storage key of a list of audit log entries."""
     return _derive_key("smeg-history", by + bytes([part]))
 
 
@@ -59,7 +60,7 @@ def history_list_keys(by: bytes) -> frozenset[NodeKey]:
 
 
 def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
-    """The key under which `by` appoints or removes `admin`. No admin can replace the changes of another."""
+    """The storage key for appointing or removing `admin`. `part` is None unless that takes several documents."""
     return _derive_key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
 
 

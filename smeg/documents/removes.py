@@ -6,15 +6,16 @@
 | `NodeEviction` | An admin evicts a node. | that of the node |
 | `PermanentEviction` | A permanent copy, which no later eviction replaces. | `per_admin_key` |
 | `InviteRevocation` | An invitation is cancelled or has expired. | `per_admin_key` |
-| `ExpiredTokens` | Of an admin's tokens that expired before a time, only these still have users. | `per_admin_key` |
+| `ExpiredTokens` | Of an admin's expired invitations, only these still have users. | `per_admin_key` |
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
-| `Confirmation` | These members stay even if their invitations are overused. | `confirmation_key` |
+| `Confirmation` | These members stay even if their invitations were used too often. | `confirmation_key` |
 | `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `per_admin_key` |
 | `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `per_admin_key` |
 | `HistoryList` | These entries belong to the audit log of the mesh. | `history_list_key` |
 
 They share one format so that release 0.1, which knows only the first two, still stores and forwards the others: it
 reads them as evictions of nodes that do not exist (`remove_keys.py`). `admin_documents.py` signs them.
+A join token is the text form of one invitation.
 
 A new type needs a class here, a case in `_typed_by_subject`, a key in `remove_keys.py`, and a function that signs it.
 Replicas then store it without further changes, and the other actors find it in `MeshFacts.settings.documents`.
@@ -28,18 +29,10 @@ from typing import Any
 
 from msgspec import Struct
 
+from smeg.documents import remove_keys
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
-from smeg.documents.keys import NodeKey, Secret
+from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.documents.records import MAX_COUNTER, MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, CertifiedNode
-from smeg.documents.remove_keys import (
-    cancellation_key,
-    confirmation_key,
-    expired_tokens_key,
-    forgotten_records_key,
-    history_list_keys,
-    per_admin_key,
-    setting_key,
-)
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, read_token_summary
 from smeg.documents.version_vectors import CausalContext, read_causal_context
@@ -57,11 +50,11 @@ class Action(StrEnum):
 
 
 class Remove(Struct, frozen=True, kw_only=True):
-    """A leave or an admin document."""
+    """The base of all these documents, named after their wire kind."""
 
     document: Document
     node: NodeKey
-    """The key under which replicas store it."""
+    """The key under which replicas store it: that of the node that leaves or is evicted, or else a derived one."""
     serial: int
     """In leaves and evictions, the highest certificate serial number that is revoked. Otherwise a version."""
     at: int = 0
@@ -96,18 +89,18 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
     subject: NodeKey
     """The evicted node. In all other documents, a derived key that no node has."""
     token: TokenSummary | None = None
-    """For a token's tags and its `InviteRevocation`: the token with which the document is garbage-collected."""
+    """If the document is about one join token: that token, with which the document is garbage-collected."""
 
     @property
     def order(self) -> tuple[int, int, bytes]:
-        """Of two documents under one key, the one with the greater order wins. A plain eviction of a derived key cannot
-        replace the document that the key was derived for."""
-        owns_key = isinstance(self, AdminChange) or self.subject != self.node
-        return owns_key, self.serial, lower_hash_wins(self.hash)
+        """Of two documents under one key, the one with the greater order wins."""
+        # Evicting a derived key, as if it were a node, must not replace the document that the key was derived for.
+        outranks_evictions = isinstance(self, AdminChange) or self.subject != self.node
+        return int(outranks_evictions), self.serial, lower_hash_wins(self.hash)
 
     def expected_key(self, signer: bytes) -> NodeKey:
         """The key under which it has to be stored. `signer` is the key of the admin that signed it."""
-        return self.node
+        return self.node if self.subject == self.node else remove_keys.per_admin_key(self.subject, b"", by=signer)
 
 
 class Revocation(AdminDocument, frozen=True, kw_only=True):
@@ -121,7 +114,7 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
     """Whether all other users of the invitation lose their membership. Release 0.1 ignores this."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        return self.node if self.subject == self.node else per_admin_key(self.subject, self.invite, signer)
+        return self.node if self.subject == self.node else remove_keys.per_admin_key(self.subject, self.invite, signer)
 
     def keeps(self, node: NodeKey) -> bool:
         return node[:PREFIX_BYTES] in self.staying
@@ -165,10 +158,8 @@ class ExpiredTokens(AdminDocument, frozen=True, kw_only=True):
 
     @property
     def period(self) -> int:
-        return _period_ending_at(self.before)
-
-    def expected_key(self, signer: bytes) -> NodeKey:
-        return per_admin_key(self.subject, b"", signer)
+        """The number of the interval of `PERIOD_SECONDS` since 1970 in which the deadlines lie."""
+        return period_ending_at(self.before)
 
 
 class SettingPart(AdminDocument, frozen=True, kw_only=True):
@@ -188,9 +179,6 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
         """When the admin made the change. For a re-signed copy, this is the time of the original."""
         original = self.causal_context.original if self.causal_context is not None else None
         return original.at if original is not None else self.at
-
-    def expected_key(self, signer: bytes) -> NodeKey:
-        return per_admin_key(self.subject, b"", signer)
 
 
 class AdminChange(AdminDocument, frozen=True, kw_only=True):
@@ -213,15 +201,12 @@ class Confirmation(AdminDocument, frozen=True, kw_only=True):
     """The number of this list, starting at 1."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        return confirmation_key(signer, self.part)
+        return remove_keys.confirmation_key(signer, self.part)
 
 
 class ForgottenRecords(AdminDocument, frozen=True, kw_only=True):
     records: frozenset[bytes]
     """The first 8 bytes of the hashes of the records."""
-
-    def expected_key(self, signer: bytes) -> NodeKey:
-        return per_admin_key(self.subject, b"", signer)
 
 
 class HistoryList(AdminDocument, frozen=True, kw_only=True):
@@ -229,7 +214,7 @@ class HistoryList(AdminDocument, frozen=True, kw_only=True):
     """Ids of entries of the history, 8 bytes each."""
 
 
-def _period_ending_at(time: int) -> int:
+def period_ending_at(time: int) -> int:
     return (time - 1) // PERIOD_SECONDS
 
 
@@ -239,7 +224,6 @@ def key_prefixes(nodes: Iterable[NodeKey]) -> frozenset[bytes]:
 
 
 def seal_leave(mesh: str, node: NodeKey, serial: int, counter: int, seed: Secret, at: int = 0) -> Document:
-    """`at` is in seconds since 1970."""
     fields = {"node": encode(node), "serial": serial, "action": Action.LEAVE.value, "counter": counter}
     fields |= {"at": at} if at else {}
     return seal(Kind.REMOVE, mesh, fields, seed)
@@ -274,6 +258,14 @@ def admin_fields(
         "admitted": encode(b"".join(sorted(listed))),
         "reason": reason,
     }
+
+
+def per_admin_fields(
+    subject: NodeKey, by: Document, seed: Secret, *, serial: int, at: int, listed: Iterable[bytes], invite: bytes = b""
+) -> dict[str, object]:
+    """Like `admin_fields`, for a document that is stored under the `per_admin_key` of its subject."""
+    key = remove_keys.per_admin_key(subject, invite, node_key(seed))
+    return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, by, listed)}
 
 
 def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:
@@ -317,9 +309,10 @@ def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEv
 
 def recognise_history_list(document: AdminDocument, signer: bytes) -> AdminDocument:
     """Convert a document to a `HistoryList` if its key, derived from its `signer`, shows that it is one."""
-    if type(document) is NodeEviction and not document.invite and document.node in history_list_keys(signer):
-        return HistoryList(**_admin_attributes(document), entries=document.staying)
-    return document
+    if type(document) is not NodeEviction or document.invite:
+        return document
+    is_history_list = document.node in remove_keys.history_list_keys(signer)
+    return HistoryList(**_admin_attributes(document), entries=document.staying) if is_history_list else document
 
 
 def _remove_attributes(document: Document, fields: Fields) -> dict[str, Any]:
@@ -355,14 +348,13 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
 
 def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, parts: int) -> AdminDocument:
     """Recognise the types whose `subject` is derived from their contents. If none matches, it really is an eviction."""
-    common, listed = _admin_attributes(eviction), eviction.staying
-    common["token"] = read_token_summary(fields.unchecked("token"))
-    if eviction.invite:
-        if eviction.subject != cancellation_key(eviction.invite):
-            return eviction
-        return InviteRevocation(**common, invite=eviction.invite, staying=listed, closed=eviction.closed)
-    if "forgets" in fields and eviction.subject == forgotten_records_key(listed):
-        return ForgottenRecords(**common, records=listed)
+    subject, invite, listed = eviction.subject, eviction.invite, eviction.staying
+    with_token = _admin_attributes(eviction) | {"token": read_token_summary(fields.unchecked("token"))}
+    if invite:
+        revocation = InviteRevocation(**with_token, invite=invite, staying=listed, closed=eviction.closed)
+        return revocation if subject == remove_keys.cancellation_key(invite) else eviction
+    if "forgets" in fields and subject == remove_keys.forgotten_records_key(listed):
+        return ForgottenRecords(**with_token, records=listed)
     try:
         setting = fields.text("setting", MAX_SETTING, default="")
         value = fields.blob("value", MAX_DOCUMENT)
@@ -370,9 +362,9 @@ def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, pa
     except RemoteError:
         # Older releases do not know these fields and accept the document. Members must agree.
         return eviction
-    if before and eviction.subject == expired_tokens_key(eviction.by, _period_ending_at(before)):
+    if before and subject == remove_keys.expired_tokens_key(eviction.by, period_ending_at(before)):
         return ExpiredTokens(**_admin_attributes(eviction), before=before, in_use=listed)
-    if not setting or eviction.subject != setting_key(setting, eviction.serial, part):
-        return eviction
-    causal_context = read_causal_context(fields.unchecked("lineage"), eviction.serial)
-    return SettingPart(**common, setting=setting, value=value, part=part, parts=parts, causal_context=causal_context)
+    if setting and subject == remove_keys.setting_key(setting, eviction.serial, part):
+        context = read_causal_context(fields.unchecked("lineage"), eviction.serial)
+        return SettingPart(**with_token, setting=setting, value=value, part=part, parts=parts, causal_context=context)
+    return eviction

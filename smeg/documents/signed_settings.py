@@ -2,18 +2,19 @@
 
 A long value is split into several documents, which are valid only together. While the parts of a new version arrive,
 the previous version stays complete. An empty value means unset. `smeg.model.settings.merged_state` picks the winner.
+Each part has the wire format of an eviction (`Kind.REMOVE`), so that release 0.1, which has no settings, forwards it.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 
-from smeg.documents.keys import Secret, node_key
+from smeg.documents.keys import Secret
 from smeg.documents.records import MAX_PARTS
-from smeg.documents.remove_keys import per_admin_key, setting_key
-from smeg.documents.removes import AdminDocument, SettingPart, admin_fields
+from smeg.documents.remove_keys import setting_key
+from smeg.documents.removes import AdminDocument, SettingPart, per_admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
 from smeg.documents.token_summary import TokenSummary, token_fields
 from smeg.documents.version_vectors import CausalContext, causal_context_as_json
@@ -60,9 +61,8 @@ def seal_setting(
     chunks = [value[start : start + PART_BYTES] for start in range(0, max(1, len(value)), PART_BYTES)]
     documents = []
     for part, chunk in enumerate(chunks):
-        subject = setting_key(name, version, part)
         fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
-        fields |= {"evicted": encode(subject), **admin_fields(per_admin_key(subject, b"", node_key(seed)), version, by)}
+        fields |= per_admin_fields(setting_key(name, version, part), by, seed, serial=version, at=at, listed=())
         fields |= {"lineage": causal_context_as_json(causal_context)} if causal_context is not None else {}
         documents.append(seal(Kind.REMOVE, mesh, fields | token_fields(token), seed))
     return documents
@@ -70,23 +70,33 @@ def seal_setting(
 
 def complete_versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
     """Reassemble the versions of each setting whose parts have all arrived, the highest number first."""
-    grouped: defaultdict[tuple[str, int, bytes, int, int], list[SettingPart]] = defaultdict(list)
+    # The parts of one version agree in the name, the version number, the signer, the time and the number of parts.
+    grouped: defaultdict[Hashable, list[SettingPart]] = defaultdict(list)
     for part in documents:
         if isinstance(part, SettingPart):
             grouped[part.setting, part.serial, part.by, part.at, part.parts].append(part)
     by_name: defaultdict[str, list[Setting]] = defaultdict(list)
-    for (name, version, by, at, count), parts in grouped.items():
-        if len(parts) == count:
-            parts.sort(key=lambda part: part.part)
-            value = b"".join(part.value for part in parts)
-            first = parts[0]
-            setting = Setting(
-                name, version, value, by, at, first.hash, first.causal_context, first.node, first.original_at
-            )
-            by_name[name].append(setting)
+    for parts in grouped.values():
+        if len(parts) == parts[0].parts:
+            by_name[parts[0].setting].append(_assemble(sorted(parts, key=lambda part: part.part)))
     for settings in by_name.values():
         settings.sort(key=lambda setting: (setting.version, setting.tie_break), reverse=True)
     return dict(by_name)
+
+
+def _assemble(parts: list[SettingPart]) -> Setting:
+    first = parts[0]
+    return Setting(
+        name=first.setting,
+        version=first.serial,
+        value=b"".join(part.value for part in parts),
+        by=first.by,
+        at=first.at,
+        tie_break=first.hash,
+        causal_context=first.causal_context,
+        key=first.node,
+        original_at=first.original_at,
+    )
 
 
 def highest_versions(documents: Iterable[AdminDocument]) -> dict[str, Setting]:

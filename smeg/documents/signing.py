@@ -34,21 +34,21 @@ from smeg.untrusted_json import parse_json
 MAX_DOCUMENT = 8192
 """In bytes, signature included."""
 MAX_REMOVE = 49152
-"""The size limit for `Kind.REMOVE` (leaves and admin documents), because an eviction lists the nodes that stay."""
+"""The size limit for `Kind.REMOVE`, which is higher because an eviction lists the nodes that stay."""
 HASH_BYTES = 32
 MAX_PREFIXES = 64
 
 
 class Kind(StrEnum):
-    """The kind of a document. The signature covers it."""
+    """The kind of a document. Later decisions of admins reuse `REMOVE`, so that release 0.1 still forwards them."""
 
-    ADMIN = "admin"
-    INVITE = "invite"
-    NODE = "node"
-    COUNTERSIGNATURE = "countersignature"
-    RECORD = "record"
-    REMOVE = "remove"
-    ANNEX = "annex"
+    ADMIN = "admin"  # The certificate of an admin.
+    INVITE = "invite"  # The certificate of an invitation.
+    NODE = "node"  # The certificate of a node.
+    COUNTERSIGNATURE = "countersignature"  # A peer's signature that admits an invited node.
+    RECORD = "record"  # A node's description of itself.
+    REMOVE = "remove"  # A leave, an eviction, or any other decision of an admin, such as a setting.
+    ANNEX = "annex"  # Further data that a node publishes under a label.
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +92,7 @@ def lower_hash_wins(digest: bytes) -> bytes:
 
 def read(raw: bytes) -> Document:
     """Parse a document without checking its signature. Raises `RemoteError`."""
-    document, _ = parse(raw)
-    return document
+    return parse(raw)[0]
 
 
 def parse(raw: bytes) -> tuple[Document, Fields]:
@@ -156,7 +155,6 @@ class Fields:
         return value
 
     def octets(self, name: str, length: int) -> bytes:
-        """Exactly `length` bytes."""
         value = self.body.get(name)
         try:
             data = from_base64(value) if isinstance(value, str) and len(value) <= 2 * length + 4 else b""

@@ -1,7 +1,8 @@
 """Packs and merges tallies: signed counts of how often ephemeral invitations were used before some time.
 
-Uses are normally counted from *credentials*, the certificates that admitted the nodes. The credentials of ephemeral
-members can be garbage-collected only once a tally has counted them (`smeg/membership/garbage_collection.py`).
+An ephemeral invitation (`smeg-cli invite --ephemeral`) admits short-lived members, such as CI jobs. Uses are normally
+counted from *credentials*, the certificates that admitted the nodes. Those of ephemeral members can be
+garbage-collected only once a tally has counted them (`smeg/membership/garbage_collection.py`).
 
 A tally is like a grow-only counter per invitation, with one count per *sponsor*: the permanent peer that admitted a
 node, directly or through ephemeral peers. So the number of counts stays small when ephemeral nodes admit each other,
@@ -70,20 +71,31 @@ def count_key(certified: CertifiedNode) -> bytes:
 def uses_by_count_key(
     credentials: Iterable[CertifiedNode], tallies: Collection[Tally], before: float = float("inf")
 ) -> dict[bytes, int]:
-    """Count the admissions before a time: the maximum, over all tallies, of the count plus the later credentials."""
-    first_admissions: dict[tuple[bytes | None, NodeKey], CertifiedNode] = {}
+    """Count the admissions before the time `before`, by `count_key`."""
+    times = _admission_times(credentials)
+
+    def admissions_since(start: float, key: bytes) -> int:
+        return sum(at >= start for at in times.get(key, ()))
+
+    # The credentials give a lower bound of the total, and so does each tally with the admissions after it.
+    totals = {key: len(times[key]) for key in times}
+    for tally in tallies:
+        for key, count in tally.counts.items():
+            totals[key] = max(totals.get(key, 0), count.uses + admissions_since(tally.before, key))
+    uses = {key: total - admissions_since(before, key) for key, total in totals.items()}
+    return {key: count for key, count in uses.items() if count}
+
+
+def _admission_times(credentials: Iterable[CertifiedNode]) -> dict[bytes, list[int]]:
+    """The times of the admissions, by `count_key`. Only a node's first admission with an invitation counts."""
+    first_admissions: dict[tuple[bytes, NodeKey], CertifiedNode] = {}
     for certified in sorted(credentials, key=lambda each: (each.admitted_at, each.credential)):
         if certified.joined_with is not None:
             first_admissions.setdefault((certified.joined_with, certified.node), certified)
     times: defaultdict[bytes, list[int]] = defaultdict(list)
     for certified in first_admissions.values():
         times[count_key(certified)].append(certified.admitted_at)
-    uses = {key: len(admission_times) for key, admission_times in times.items()}
-    for tally in tallies:
-        for key, count in tally.counts.items():
-            uses[key] = max(uses.get(key, 0), count.uses + sum(at >= tally.before for at in times.get(key, ())))
-    uses_before = {key: count - sum(at >= before for at in times.get(key, ())) for key, count in uses.items()}
-    return {key: count for key, count in uses_before.items() if count}
+    return times
 
 
 def build_tally(

@@ -10,7 +10,7 @@ import struct
 from typing import NamedTuple
 
 from smeg.documents.certificates import InviteCertificate
-from smeg.documents.keys import from_base64
+from smeg.documents.keys import from_base64_or_empty
 from smeg.documents.presence_reports import DAY
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.signing import encode
@@ -43,7 +43,5 @@ def token_fields(token: TokenSummary | None) -> dict[str, object]:
 
 def read_token_summary(value: object) -> TokenSummary | None:
     """None if it is missing or malformed: older releases accept such a document, and members must agree."""
-    try:
-        return TokenSummary(*_PACKED.unpack(from_base64(value))) if isinstance(value, str) else None
-    except (ValueError, struct.error):
-        return None
+    packed = from_base64_or_empty(value)
+    return TokenSummary(*_PACKED.unpack(packed)) if len(packed) == _PACKED.size else None

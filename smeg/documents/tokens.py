@@ -82,20 +82,12 @@ def write_token(
     contacts: tuple[Contact, ...],
     via: tuple[Endpoint, ...] = (),
 ) -> Secret:
-    """Build the text of a token, as bytes in a `Secret`."""
-    content = orjson.dumps(
-        {
-            "name": name,
-            "dial": [
-                {"curve": base64(contact.curve), "endpoints": [str(endpoint) for endpoint in contact.endpoints]}
-                for contact in contacts
-            ],
-            **({"via": [str(endpoint) for endpoint in via]} if via else {}),
-            "admin": base64(admin.raw),
-            "invite": base64(invite.raw),
-            "seed": base64(seed.reveal()),
-        }
-    )
+    dial = [{"curve": base64(each.curve), "endpoints": list(map(str, each.endpoints))} for each in contacts]
+    fields: dict[str, object] = {"name": name, "dial": dial}
+    if via:
+        fields["via"] = [str(endpoint) for endpoint in via]
+    fields |= {"admin": base64(admin.raw), "invite": base64(invite.raw), "seed": base64(seed.reveal())}
+    content = orjson.dumps(fields)
     header = len(content).to_bytes(2, "big") + _checksum(content)
     return Secret((TOKEN_PREFIX + base64(header + content)).encode())
 

@@ -90,14 +90,11 @@ def _vector_as_json(seen: VersionVector) -> list[dict[str, Any]]:
 def read_causal_context(content: object, version: int) -> CausalContext | None:
     """Parse the context of the version with this number. None if it is missing or malformed: release 1.2 accepts the
     document anyway, and members must agree. A vector may hold only lower numbers, so causality has no cycles."""
-    if content is None:
-        return None
     try:
         fields = _fields(content)
-        is_copy = fields.flag("copy")
         return CausalContext(
             _read_vector(fields, version),
-            is_copy,
+            fields.flag("copy"),
             _read_original(_fields(fields.unchecked("original")), version) if "original" in fields else None,
             fields.integer("disputed", 0, version - 1, default=0),
             {_read_id(each, MAX_SERIAL): each.flag("future") for each in _object_list(fields, "checked")},

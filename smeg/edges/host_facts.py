@@ -1,7 +1,7 @@
 """Collects the host's properties that `smeg-cli doctor` checks (`smeg.answers.doctor.checks`).
 
 They come from the kernel, from system tools and from the system's resolver. No setting is changed. Only name lookups
-may send packets, and every port that is tried is released at once. A property that cannot be determined is None.
+may send packets, and every port that is tried is released at once.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import socket
 import time
 from collections.abc import Iterable
 from pathlib import Path
+from typing import Literal
 
 from smeg import __file__ as package_file
 from smeg import __version__
@@ -43,9 +44,7 @@ def collect_facts(
     configured public endpoints, at most `MAX_NAMES` in all."""
     own_hosts = [endpoint.host for endpoint in config.public_endpoint]
     addresses = local_addresses()
-    resolver_error = None
-    if daemon is not None and daemon.zone:
-        resolver_error = _own_zone_error(f"_ns.{daemon.zone}", daemon.dns_addresses)
+    resolver_error = _own_zone_error(daemon) if daemon is not None and daemon.zone else None
     return Facts(
         version=__version__,
         kernel_release=os.uname().release,
@@ -80,7 +79,7 @@ def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(ipv4 | ipv6))
 
 
-def _module_state(name: str) -> str | None:
+def _module_state(name: str) -> Literal["loaded", "there"] | None:
     """The state of a kernel module: "loaded", "there" if it is available but not loaded, or None if it is missing."""
     if Path("/sys/module", name).exists():
         return "loaded"
@@ -167,20 +166,22 @@ def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
     return {name: _lookup_error(name) for name in names[:MAX_NAMES]}
 
 
-def _own_zone_error(name: str, server_endpoints: Iterable[str]) -> str:
-    """Look up the DNS server's own name, to see whether the system's resolver asks this server. Returns an error
-    message, or an empty string. The lookup reveals nothing to other servers."""
+def _own_zone_error(daemon: DaemonFacts) -> str:
+    """Look up the name of the daemon's DNS server, to see whether the system's resolver asks this server. Returns an
+    error message, or an empty string. The lookup reveals nothing to other servers."""
+    name = f"_ns.{daemon.zone}"
     try:
         found = {endpoint.host for endpoint in resolve(name, 1, RESOLVE_SECONDS)}
     except LocalError as error:
         return error.problem.message
-    server_hosts = {endpoint.rpartition(":")[0].strip("[]") for endpoint in server_endpoints}
+    server_hosts = {endpoint.rpartition(":")[0].strip("[]") for endpoint in daemon.dns_addresses}
     return "" if found & server_hosts else f"{name} is {' and '.join(sorted(found))} there"
 
 
 def _lookup_error(name: str) -> str:
+    """Why a name cannot be resolved: the end of the message "cannot resolve NAME: REASON". Empty if it can."""
     try:
         resolve(name, 1, RESOLVE_SECONDS)
     except LocalError as error:
-        return error.problem.message.rpartition(": ")[2]  # Only the resolver's reason.
+        return error.problem.message.rpartition(": ")[2]
     return ""

@@ -203,7 +203,7 @@ class RulesParser(YamlReader):
         if node.tag.startswith("!"):
             self.add_mistake(line_of(node), path, f"is {short_repr(node.tag)} ({NO_EXCEPTIONS})", expected)
             return None
-        return next(self._value(node, path, expected, lambda text: parse(text or "")), None)
+        return next(iter(self._value(node, path, expected, lambda text: parse(text or ""))), None)
 
     def _mapping(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
         entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")

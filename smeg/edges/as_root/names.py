@@ -33,25 +33,32 @@ DomainReader = Callable[[], Container[str]]
 
 
 def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: DomainReader) -> tuple[bool, frozenset[str]]:
+    """Returns whether the file was written (it may be busy), and the single-label names that it has now."""
     path, zone = request.file
-    if not path or not any(zone == config.dns_zone and path == _hosts_file_of(config) for config in configs):
-        raise ValueError("this hosts file is not configured with this zone")
-    if not all(each.endswith(f".{zone}") for zones in request.meshes.values() for each in zones):
-        raise ValueError(f"the zone of a mesh is not below {zone}")
+    _check_file_and_zones(request, configs)
     names = [(label, mesh, tuple(map(_mesh_address, addresses))) for label, mesh, addresses in request.names]
-    long_names = [(name, tuple(map(_mesh_address, addresses))) for name, addresses in request.long_names]
-    for name, _ in long_names:
+    fqdns = [(name, tuple(map(_mesh_address, addresses))) for name, addresses in request.long_names]
+    for name, _ in fqdns:
         if "." not in name or not (name.endswith(f".{zone}") or closest(name, accepted())):
             raise ValueError(f"root has not accepted a domain with the name {name}")
     meshes = {ip_network(network): zones for network, zones in request.meshes.items()}
+    taken_labels = request.resolvable  # The host's resolver knows these already, so members do not get them.
     with _write_lock:
         file = _hosts_file(path, zone)
-        is_written = file.write(names, meshes, request.resolvable, time.monotonic(), request.last, long_names)
+        is_written = file.write(names, meshes, taken_labels, now=time.monotonic(), force=request.last, long_names=fqdns)
         return is_written, file.short_names
 
 
-def _hosts_file_of(config: Config) -> str:
-    """The hosts file is also used instead of systemd-resolved, while that has only its fallback servers."""
+def _check_file_and_zones(request: WriteHosts, configs: Sequence[Config]) -> None:
+    path, zone = request.file
+    if not path or not any(zone == config.dns_zone and path == _writable_hosts_file(config) for config in configs):
+        raise ValueError("this hosts file is not configured with this zone")
+    if not all(each.endswith(f".{zone}") for zones in request.meshes.values() for each in zones):
+        raise ValueError(f"the zone of a mesh is not below {zone}")
+
+
+def _writable_hosts_file(config: Config) -> str:
+    """The configured hosts file, or else the system's if it is the fallback for systemd-resolved. Empty for none."""
     return config.hosts_file or (HOSTS_FILE if config.dns_address and config.dns_resolved else "")
 
 
@@ -71,11 +78,14 @@ def register(request: RegisterAtResolved, configs: Sequence[Config], accepted: D
 def _config_allows(config: Config, request: RegisterAtResolved, accepted: DomainReader) -> bool:
     # With `dnsPort: 0`, the kernel has chosen the port.
     port = config.dns_port or int(request.server.rpartition(":")[2])
-    servers = {str(Endpoint(str(address), port)) for address in config.dns_address if config.dns_resolved}
-    return request.server in servers and all(
-        domain.endswith(f".{config.dns_zone}")
-        or _REVERSE_ZONE_OF_MESH.fullmatch(domain)
-        # A leading dot would make it a search domain, too.
-        or (not domain.startswith(".") and closest(domain, accepted()))
-        for domain in request.domains
-    )
+    servers = {str(Endpoint(str(address), port)) for address in config.dns_address}
+    if not config.dns_resolved or request.server not in servers:
+        return False
+    return all(_is_allowed_domain(domain, config.dns_zone, accepted) for domain in request.domains)
+
+
+def _is_allowed_domain(domain: str, zone: str, accepted: DomainReader) -> bool:
+    if domain.endswith(f".{zone}") or _REVERSE_ZONE_OF_MESH.fullmatch(domain):
+        return True
+    is_search_domain = domain.startswith(".")
+    return not is_search_domain and bool(closest(domain, accepted()))

@@ -37,14 +37,13 @@ def exposed_files(config: Config, config_file: str) -> Iterator[str]:
             files += [(f"a file of {hook}", path) for path in _ABSOLUTE_PATH.findall(words)]
     state_folder = os.path.realpath(config.state_dir)
     for description, file in files:
-        if file and any(Path(path).is_relative_to(state_folder) for path in _absolute_and_real(file)):
+        if not file:
+            continue
+        paths = Path(os.path.abspath(file)), Path(os.path.realpath(file))
+        if any(path.is_relative_to(state_folder) for path in paths):
             yield f"{description} ({file}) is in the state folder"
-        elif file and belongs_to_daemon(Path(file)):
+        elif belongs_to_daemon(Path(file)):
             yield f"{description} ({file}) belongs to the user {USER_NAME}"
-
-
-def _absolute_and_real(file: str) -> tuple[str, str]:
-    return os.path.abspath(file), os.path.realpath(file)
 
 
 def missing_access(config: Config) -> Iterator[str]:

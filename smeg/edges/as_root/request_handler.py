@@ -123,9 +123,8 @@ class RequestHandler:
     def _read_accepted(self) -> dict[str, str]:
         path = self._source.folder / accepted_names.FILE
         if belongs_to_daemon(path):
-            raise LocalError(
-                "config-exposed", f"{path} belongs to the user {USER_NAME}, so root cannot trust it", "remove it"
-            )
+            message = f"{path} belongs to the user {USER_NAME}, so root cannot trust it"
+            raise LocalError("config-exposed", message, "remove it")
         return accepted_names.read_accepted(path.parent)
 
     def _read_configuration(self) -> ConfigText:

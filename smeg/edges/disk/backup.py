@@ -2,7 +2,7 @@
 
 `smeg-cli backup` has the running daemon call `write_archive`, and encrypts the result (`backup_encryption.py`).
 `smeg-cli restore` decrypts it, and calls `restore_archive` while no daemon runs. Each restored mesh is marked as stale,
-so that the daemon first asks the other members for this node's newer documents.
+so that the daemon first asks the other members for anything that this node has signed since the backup.
 
 A restore is atomic. The files are unpacked into `STAGING_FOLDER`, renaming that to `COMMITTED_FOLDER` is the commit
 point, and then they are moved into place. After a crash, `finish_restore` completes a committed restore, or discards an
@@ -16,10 +16,11 @@ import os
 import re
 import tarfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
 from shutil import rmtree
+from typing import NamedTuple
 
 from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
@@ -36,7 +37,7 @@ from smeg.edges.disk.keyfiles import (
     write_file,
 )
 from smeg.edges.disk.mesh_description import encode
-from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder
+from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.restored_name import write_restored_name
 from smeg.errors import LocalError, RemoteError
 from smeg.local.persisted_state import documents_mentioning, load_persisted_state
@@ -50,6 +51,11 @@ _ARCHIVED_FILES = re.compile(
     r"|meshes/[a-z0-9.-]{1,80}/(mesh\.json|manifest\.json|[a-z]+\.key(\.next)?)"
 )
 """The files of a state folder that go into the archive, besides the database."""
+
+
+class _RestoredMesh(NamedTuple):
+    name: str
+    node_name: str
 
 
 def write_archive(folder: Path, documents: DocumentTable) -> Path:
@@ -68,8 +74,10 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
             documents.copy(database)
             descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_FILE)
             with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
-                for path in _archived_files(folder):
-                    tar.add(path, str(path.relative_to(folder)))
+                for path in sorted(folder.rglob("*")):
+                    name = str(path.relative_to(folder))
+                    if _ARCHIVED_FILES.fullmatch(name) and path.is_file() and not path.is_symlink():
+                        tar.add(path, name)
                 tar.add(database, DATABASE)
         except BaseException:
             target.unlink(missing_ok=True)
@@ -79,19 +87,13 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
     return target
 
 
-def _archived_files(folder: Path) -> Iterator[Path]:
-    for path in sorted(folder.rglob("*")):
-        if _ARCHIVED_FILES.fullmatch(str(path.relative_to(folder))) and path.is_file() and not path.is_symlink():
-            yield path
-
-
 def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object] | None = None) -> tuple[str, ...]:
     """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes. The folders of
     meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` is
     called after the unpacking, and has to move them away.
 
     The caller must hold the folder's lock. Raises `LocalError`: `has-meshes`, `backup-damaged`, `store-failed`."""
-    has_meshes = any(".left-" not in path.parent.name for path in (folder / MESHES).glob("*/*"))
+    has_meshes = any(not is_folder_of_left_mesh(file.parent.name) for file in (folder / MESHES).glob("*/*"))
     if has_meshes and make_room is None:
         hint = (
             "if they are not needed, leave each with `smeg-cli leave-mesh` while smeg-node runs; or add --replace, "
@@ -103,8 +105,8 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
         _remove_folder(staged)
         try:
             _unpack(archive, staged)
-            names = tuple(_mark_restored(staged))
-            write_restored_name(staged, next((node_name for _, node_name in names if node_name), ""))
+            meshes = _mark_restored(staged)
+            write_restored_name(staged, next((mesh.node_name for mesh in meshes if mesh.node_name), ""))
             if has_meshes and make_room is not None:
                 make_room()
             os.rename(staged, folder / COMMITTED_FOLDER)
@@ -114,7 +116,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
             raise
         sync_folder(folder)
     finish_restore(folder)
-    return tuple(mesh_name for mesh_name, _ in names)
+    return tuple(mesh.name for mesh in meshes)
 
 
 def finish_restore(folder: Path) -> None:
@@ -128,7 +130,7 @@ def finish_restore(folder: Path) -> None:
         if (ready / DATABASE).exists():
             # This write-ahead log belongs to the old database.
             append_suffix(folder / DATABASE, "-wal").unlink(missing_ok=True)
-        # The notices about ended meshes concern the identity that is being replaced.
+        # The notices about lost memberships, such as evictions, concern the identity that is being replaced.
         clear_ended_meshes(folder)
         for path in ready.glob(f"{MESHES}/*"):
             os.replace(path, _unused_path(folder / MESHES / path.name))
@@ -163,23 +165,25 @@ def _unpack(archive: bytes, folder: Path) -> None:
         raise LocalError("backup-damaged", f"the backup cannot be unpacked: {error}", "use another one") from error
 
 
-def _mark_restored(folder: Path) -> Iterator[tuple[str, str]]:
-    """Mark each mesh as restored and stale. Yields the name of each mesh, and the name of this node in it."""
+def _mark_restored(folder: Path) -> list[_RestoredMesh]:
     node = node_key(read_secret(folder / "identity.key"))
     with closing(DocumentTable(folder / DATABASE)) as table:
         documents_by_mesh = table.read()
+    meshes = []
     for path in sorted((folder / MESHES).iterdir()):
         try:
-            stored = MeshFolder(path).read([])
+            stored = MeshFolder(path).read(problems=[])
             documents = documents_mentioning(node, documents_by_mesh.get(stored.id, ()))
             record = load_persisted_state(replace(stored, documents=documents), node, Verifier()).record
         except (ValueError, RemoteError):
             # This mesh was left, or it was damaged already. The daemon reports that.
             continue
+        # Of two machines with one identity, the later restore wins. So the time grows even if the clock is behind.
         restored = replace(stored, restored=max(int(time.time()), stored.restored + 1), stale=True)
         write_file(path / "mesh.json", encode(restored), PRIVATE_FILE)
-        write_file(path / BACKED_UP, b"", PRIVATE_FILE)
-        yield stored.name, record.name if record is not None else ""
+        MeshFolder(path).write_marker(BACKED_UP)
+        meshes.append(_RestoredMesh(stored.name, node_name=record.name if record is not None else ""))
+    return meshes
 
 
 def _remove_folder(folder: Path) -> None:

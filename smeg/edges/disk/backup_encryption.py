@@ -26,6 +26,7 @@ PARALLEL = 2
 """scrypt's N, r and p. A derivation takes half a second and 64 MiB, which even a small router has."""
 _MAX_MEMORY = 2**30
 """The most memory that a file's scrypt parameters may require, in bytes."""
+_MAX_PARALLEL = 16
 _DIGEST_BYTES = 32
 _SALT_BYTES = 16
 _NONCE_BYTES = 12
@@ -50,11 +51,9 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
     if header is None or parameters is None:
         raise _damaged_error()
     cost, blocks, parallel = int(parameters[1]), int(parameters[2]), int(parameters[3])
-    if 128 * cost * blocks > _MAX_MEMORY or cost < 2 or cost.bit_count() != 1 or not blocks or not 0 < parallel <= 16:
-        raise _damaged_error()
     body = sealed[header.end() : -_DIGEST_BYTES]
     nonce, encrypted = body[:_NONCE_BYTES], body[_NONCE_BYTES:]
-    if not encrypted:
+    if not encrypted or not _are_valid_scrypt_parameters(cost, blocks, parallel):
         raise _damaged_error()
     key = _derive_key(passphrase, bytes.fromhex(parameters[4].decode()), cost, blocks, parallel)
     try:
@@ -69,12 +68,17 @@ def check_integrity(sealed: bytes) -> None:
     Raises `LocalError`: `not-a-backup`, `backup-newer`, `backup-damaged`."""
     header = _HEADER.match(sealed)
     if header is None:
-        hint = "give a file from `smeg-cli backup`"
-        raise LocalError("not-a-backup", "this is not a smegmesh backup", hint)
+        raise LocalError("not-a-backup", "this is not a smegmesh backup", "give a file from `smeg-cli backup`")
     if int(header[1]) > VERSION:
         raise LocalError("backup-newer", "this backup is from a newer smegmesh", "install that version, then try again")
     if _digest(sealed[:-_DIGEST_BYTES]) != sealed[-_DIGEST_BYTES:]:
         raise _damaged_error()
+
+
+def _are_valid_scrypt_parameters(cost: int, blocks: int, parallel: int) -> bool:
+    is_power_of_two = cost > 1 and cost.bit_count() == 1
+    memory_bytes = 128 * blocks * cost  # RFC 7914, section 5.
+    return is_power_of_two and 0 < memory_bytes <= _MAX_MEMORY and 0 < parallel <= _MAX_PARALLEL
 
 
 def _damaged_error() -> LocalError:

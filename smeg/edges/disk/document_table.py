@@ -28,6 +28,7 @@ MAX_DAMAGED_COPIES = 5
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
 _CORRUPT_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH)
 _READ_ERROR_CODES = (sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS)
+_PRIMARY_CODE_MASK = 0xFF
 _SQLITE_ERRORS = (sqlite3.Error, UnicodeDecodeError)
 """The exceptions that `sqlite3` raises for a damaged database. Names in it may not be valid text, and an error message
 that contains one cannot be decoded."""
@@ -53,17 +54,16 @@ class DocumentTable:
         self._problems: list[Problem] = []
 
     def open(self) -> bool:
-        """Open or create the database, replacing a damaged one. Returns whether it was missing or empty."""
+        """Open or create the database, replacing a damaged one. Returns True only if the file was missing or empty,
+        which the caller may have to report. Damage is reported by `take_problems`."""
         if self._connection is not None:
             return False
         try:
             return self._connect()
         except _SQLITE_ERRORS as error:
-            self._move_aside_or_raise(error)
-        try:
+            self._quarantine_or_raise(error)
+        with self._converted_errors():
             self._connect()
-        except _SQLITE_ERRORS as error:
-            raise self._handle_error(error) from error
         return False
 
     def read(self, mesh: str | None = None) -> dict[str, tuple[bytes, ...]]:
@@ -81,7 +81,7 @@ class DocumentTable:
                     else:
                         corrupt_rows.append((row,))
         except _SQLITE_ERRORS as error:
-            self._move_aside_or_raise(error)
+            self._quarantine_or_raise(error)
             self.open()
             return {}
         if corrupt_rows:
@@ -114,10 +114,8 @@ class DocumentTable:
     def copy(self, target: Path) -> None:
         """Copy the whole database, as it is at this moment, into another file."""
         connection = self._open_connection()
-        try:
+        with self._converted_errors():
             copy(connection, self._path, target)
-        except _SQLITE_ERRORS as error:
-            raise self._handle_error(error) from error
 
     @property
     def has_found_damage(self) -> bool:
@@ -158,7 +156,8 @@ class DocumentTable:
             raise sqlite3.DatabaseError("its header is wrong")
         connection = sqlite3.connect(self._path, timeout=0.5, isolation_level=None, check_same_thread=False)
         try:
-            self._set_up(connection)
+            version = self._configure(connection)
+            self._check_and_upgrade(connection, version)
         except BaseException as error:
             connection.close()
             if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_ERROR:
@@ -168,11 +167,11 @@ class DocumentTable:
         self._connection = connection
         return is_new
 
-    def _set_up(self, connection: sqlite3.Connection) -> None:
-        """Configure a new connection, check the whole database, and upgrade it if it is older."""
+    def _configure(self, connection: sqlite3.Connection) -> int:
+        """Returns the schema version. A database from a later release is refused before anything is written."""
         # Must precede the first access, so that SQLite creates no shared-memory file and keeps other processes out.
         connection.execute("PRAGMA locking_mode = EXCLUSIVE")
-        version = connection.execute("PRAGMA user_version").fetchone()[0]
+        version: int = connection.execute("PRAGMA user_version").fetchone()[0]
         if version > len(self._migrations):
             raise newer_database_error(self._path, version, len(self._migrations))
         if connection.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
@@ -182,6 +181,9 @@ class DocumentTable:
         with suppress(sqlite3.OperationalError):
             # After an fsync error, some pages of the log may be in memory only. A checkpoint writes them anew.
             connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+        return version
+
+    def _check_and_upgrade(self, connection: sqlite3.Connection, version: int) -> None:
         # `quick_check` skips indexes, and a wrong index could make `_INSERT` ignore a new row.
         if connection.execute("PRAGMA integrity_check(1)").fetchone()[0] != "ok":
             raise sqlite3.DatabaseError("the integrity check failed")
@@ -198,41 +200,43 @@ class DocumentTable:
     def _transaction(self) -> Iterator[sqlite3.Connection]:
         """All statements inside are on disk afterwards, or none of them. Raises `LocalError`."""
         connection = self._open_connection()
-        try:
-            connection.execute("BEGIN IMMEDIATE")
-            yield connection
-            connection.execute("COMMIT")
-        except BaseException as error:
-            with suppress(sqlite3.Error):
+        with self._converted_errors():
+            try:
+                connection.execute("BEGIN IMMEDIATE")
+                yield connection
+                connection.execute("COMMIT")
+            except BaseException:
+                with suppress(sqlite3.Error):
+                    if connection.in_transaction:
+                        connection.execute("ROLLBACK")
                 if connection.in_transaction:
-                    connection.execute("ROLLBACK")
-            if connection.in_transaction:
-                self.close()
-            if isinstance(error, _SQLITE_ERRORS):
-                raise self._handle_error(error) from error
-            raise
+                    self.close()
+                raise
 
-    def _move_aside_or_raise(self, error: sqlite3.Error | UnicodeDecodeError) -> None:
-        """Move the database aside if `error` shows damage. Raise any other error as a `LocalError`."""
-        if (failure := self._handle_error(error)).problem.code != DATABASE_DAMAGED.code:
-            raise failure from error
+    @contextmanager
+    def _converted_errors(self) -> Iterator[None]:
+        """Raise an SQLite error as `store-failed`, or as `database-damaged` after moving the database aside."""
+        try:
+            yield
+        except _SQLITE_ERRORS as error:
+            raise self._quarantine_or_raise(error) from error
 
-    def _handle_error(self, error: sqlite3.Error | UnicodeDecodeError) -> LocalError:
-        """Convert an SQLite error to a `LocalError`. If it shows damage, close the database and move it aside."""
+    def _quarantine_or_raise(self, error: sqlite3.Error | UnicodeDecodeError) -> LocalError:
+        """If `error` shows damage, move the database aside, record that, and return it. Raise any other error."""
         if isinstance(error, sqlite3.ProgrammingError | sqlite3.InterfaceError):
             raise error
         code: int | None = getattr(error, "sqlite_errorcode", None)
-        # The low byte of an extended result code is the primary one. Errors without a code come from the checks here.
-        if code is None or code in _READ_ERROR_CODES or code & 0xFF in _CORRUPT_CODES:
-            self.close()
-            with store_errors(f"move the damaged {self._path} aside"):
-                new_path = self._move_aside()
-            message = f"the database {self._path} is damaged ({error}); it was renamed to {new_path.name}"
-            failure = DATABASE_DAMAGED.error(message)
-            self._problems.append(failure.problem)
-            return failure
-        remedy = "full" if code & 0xFF == sqlite3.SQLITE_FULL else DEFAULT_REMEDY
-        return STORE_FAILED.error(f"cannot use the database {self._path}: {error}", remedy)
+        # An error without a result code is a failed check of this module, or undecodable text. Both mean damage.
+        if code is not None and not _means_damage(code):
+            remedy = "full" if code & _PRIMARY_CODE_MASK == sqlite3.SQLITE_FULL else DEFAULT_REMEDY
+            raise STORE_FAILED.error(f"cannot use the database {self._path}: {error}", remedy) from error
+        self.close()
+        with store_errors(f"move the damaged {self._path} aside"):
+            new_path = self._move_aside()
+        message = f"the database {self._path} is damaged ({error}); it was renamed to {new_path.name}"
+        failure = DATABASE_DAMAGED.error(message)
+        self._problems.append(failure.problem)
+        return failure
 
     def _move_aside(self) -> Path:
         matches = (_DAMAGED_DATABASE.fullmatch(name) for name in os.listdir(self._path.parent))
@@ -247,6 +251,10 @@ class DocumentTable:
             os.replace(append_suffix(self._path, "-wal"), append_suffix(new_path, "-wal"))
         sync_folder(self._path.parent)
         return new_path
+
+
+def _means_damage(extended_code: int) -> bool:
+    return extended_code in _READ_ERROR_CODES or extended_code & _PRIMARY_CODE_MASK in _CORRUPT_CODES
 
 
 def _rows(mesh: str, documents: Iterable[bytes]) -> list[tuple[str, bytes, bytes]]:

@@ -40,7 +40,13 @@ def _parse(fields: object) -> ExitOverride:
             **optional,
         }:
             until = optional.get("paused_until")
-            paused_until = until if isinstance(until, int) else 0
-            local_names, turned_off = optional.get("local_names") is True, str(optional.get("turned_off", ""))
-            return ExitOverride(use, node, direct, offer, local_names, paused_until, turned_off)
+            return ExitOverride(
+                use=use,
+                node=node,
+                or_direct=direct,
+                offer=offer,
+                local_names=optional.get("local_names") is True,
+                paused_until=until if isinstance(until, int) else 0,
+                turned_off=str(optional.get("turned_off", "")),
+            )
     raise ValueError("exit.json lacks a field, or one has the wrong type")

@@ -21,27 +21,23 @@ LOCK_FILE = "lock"
 _OPEN_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
 _ATTEMPTS = 100
 """How often to retry when the file vanishes between `open` and `flock`, because its holder has just released it."""
-_POLL_INTERVAL = 0.05
-"""Seconds between two checks whether the lock is still held."""
+_POLL_SECONDS = 0.05
 
 
 def wait_until_unlocked(folder: Path, seconds: float, clean_up_seconds: float = 0.0) -> None:
-    """Wait until the lock of a folder is free, because its holder may be about to exit.
-
-    The timeout is `seconds`. If the holder is `smeg-node --clean-up`, which exits by itself, it is `clean_up_seconds`.
-    """
-    path = folder / LOCK_FILE
+    """Give the holder of a folder's lock `seconds` to exit, or `clean_up_seconds` if it is `smeg-node --clean-up`,
+    which exits by itself. A timeout is no error here: the caller finds out when it tries to take the lock."""
     started_at = time.monotonic()
     clean_up_pid = None
     while is_locked(folder):
-        pid = _read_pid(path)
+        pid = _read_pid(folder / LOCK_FILE)
         # A process that exits loses its command line before its lock. So the holder is recognized by its pid.
         if _is_clean_up_process(pid):
             clean_up_pid = pid
         timeout = clean_up_seconds if pid == clean_up_pid else seconds
         if time.monotonic() >= started_at + timeout:
             return
-        time.sleep(_POLL_INTERVAL)
+        time.sleep(_POLL_SECONDS)
 
 
 def _read_pid(path: Path) -> str:
@@ -106,9 +102,8 @@ class StateLock:
                 os.close(descriptor)
                 raise store_failed(f"lock {self._path}", error) from error
             os.close(descriptor)
-        raise LocalError(
-            "store-failed", f"cannot lock {self._path}: it keeps disappearing", "find out which program removes it"
-        )
+        hint = "find out which program removes it"
+        raise LocalError("store-failed", f"cannot lock {self._path}: it keeps disappearing", hint)
 
     def _is_at_path(self, descriptor: int) -> bool:
         """Whether the path still leads to the open file."""
@@ -148,8 +143,9 @@ def refuse_if_locked(folder: Path) -> None:
 
 @contextmanager
 def early_lock(folder: Path) -> Iterator[None]:
-    """Hold the lock of an existing state folder during the daemon's imports, which are slow on a busy machine. This
-    keeps the delayed cleanup from removing the previous daemon's interfaces. The Store reports any error later."""
+    """Hold the lock of an existing state folder during the daemon's imports, which are slow on a busy machine.
+    Otherwise the timer that a stopped daemon leaves behind could remove the interfaces that this one will adopt.
+    Errors are ignored here, because the daemon takes the lock again when it loads its state, and reports them then."""
     with ExitStack() as stack:
         with suppress(LocalError):
             if os.path.isdir(folder):

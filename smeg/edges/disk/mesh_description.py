@@ -29,7 +29,7 @@ from smeg.problems.daemon import MESH_FORMAT_TOO_NEW
 FORMAT = 1
 MAX_DESCRIPTION_BYTES = 1 << 20
 MAX_CERTIFICATES = 4096
-"""The maximum number of certificates that prove this node's membership, including the chain of countersigners."""
+"""The maximum number of certificates that prove this node's membership, including those of the admitting peers."""
 MAX_CONTACTS = 256
 MAX_ENDPOINTS = 32
 PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
@@ -49,6 +49,7 @@ _KEY_PREFIX = struct.Struct("8s")
 """An entry of `witnessed_deaths`: the key prefix of a member whose failure this node has observed itself."""
 _EXPIRY = struct.Struct(">q32s")
 """An entry of `expired_devices`: the expiry time and the WireGuard key of a device."""
+_NO_FORMER_KEY = ("", 0, 0)
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
 
 
@@ -66,15 +67,16 @@ class Description(Struct, frozen=True):
     profile: NodeProfile
     statics: tuple[Device, ...]  # The devices (plain WireGuard clients).
     planned_overlap: int
-    """`PlannedKey.overlap`; 0 if there is no planned key."""
+    """Seconds for which the present key stays valid after a rotation; 0 if there is no planned key."""
     former: tuple[str, int, int]
-    """The interface, port and expiry time of the former key, as in `PreviousKey`."""
+    """The interface, port and expiry time of the former key, or `_NO_FORMER_KEY`."""
     restored: int
     """The Unix time of the last restore from a backup, or 0. While `stale`, members may have newer documents."""
     stale: bool
     dead_since: tuple[tuple[bytes, int], ...] = ()
     expired_devices: tuple[tuple[int, bytes], ...] = ()
     known_at: tuple[Endpoint, ...] = ()
+    """The gossip endpoints that this node had when it last heard a member. Empty if it still has all of them."""
     witnessed_deaths: tuple[bytes, ...] = ()
 
 
@@ -136,8 +138,35 @@ def parse(data: bytes, mesh: str) -> Description:
     """The inverse of `encode`, and strict. Raises `ValueError`, or `LocalError` (`mesh-newer`) for a later format."""
     if len(data) > MAX_DESCRIPTION_BYTES:
         raise ValueError(f"mesh.json is longer than {MAX_DESCRIPTION_BYTES} bytes")
-    value: object = orjson.loads(data)
-    match value:
+    fields = orjson.loads(data)
+    _check_required_fields(fields, mesh)
+    overlap, former = _parse_overlap(fields.get("planned")), _parse_former(fields.get("former"))
+    rotation_keys = {stem: fields[stem]["key"] for stem in ROTATION_KEYS if fields.get(stem) is not None}
+    restored, stale = _parse_restored(fields.get("restored"))
+    observed_failures = _unpack_list(fields.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")
+    return Description(
+        name=fields["name"],
+        root=_decode_bytes(fields["root"], KEY_BYTES),
+        interface=fields["interface"],
+        listen_port=fields["listenPort"],
+        keys={stem: _decode_bytes(key, KEY_BYTES) for stem, key in (fields["keys"] | rotation_keys).items()},
+        admission=tuple(_decode_bytes(document) for document in fields["admission"]),
+        contacts=tuple(_parse_contact(contact) for contact in fields["contacts"]),
+        profile=_parse_profile(fields.get("card", {})),
+        statics=read_devices(fields.get("statics", [])),
+        planned_overlap=overlap,
+        former=former,
+        restored=restored,
+        stale=stale,
+        dead_since=_unpack_list(fields.get("deadSince"), _FAILURE_TIME, "dead members"),
+        expired_devices=_unpack_list(fields.get("expiredDevices"), _EXPIRY, "expired devices"),
+        known_at=_parse_endpoints(fields.get("knownAt", [])),
+        witnessed_deaths=tuple(prefix for (prefix,) in observed_failures),
+    )
+
+
+def _check_required_fields(fields: object, mesh: str) -> None:
+    match fields:
         case {"format": int(version)} if version > FORMAT:
             message = f"mesh.json of mesh {mesh} has format {version}; this program knows {FORMAT}"
             raise MESH_FORMAT_TOO_NEW.error(message)
@@ -145,13 +174,12 @@ def parse(data: bytes, mesh: str) -> Description:
             "format": 1,
             "id": str(id_),
             "name": str(name),
-            "root": str(root),
+            "root": str(),
             "interface": str(interface),
             "listenPort": int(port),
-            "keys": {"wireguard": str(), **others} as keys,
+            "keys": {"wireguard": str(), **others},
             "admission": list(admission),
             "contacts": list(contacts),
-            **optional,
         }:
             pass
         case _:
@@ -163,28 +191,6 @@ def parse(data: bytes, mesh: str) -> Description:
     has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*ROTATION_KEYS}
     if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
         raise ValueError("mesh.json has too many keys, certificates or contacts")
-    overlap, former, rotation_keys = _parse_rotation_keys(optional)
-    restored, stale = _parse_restored(optional.get("restored"))
-    observed_failures = _unpack_list(optional.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")
-    return Description(
-        name=name,
-        root=_decode_bytes(root, KEY_BYTES),
-        interface=interface,
-        listen_port=port,
-        keys={stem: _decode_bytes(key, KEY_BYTES) for stem, key in {**keys, **rotation_keys}.items()},
-        admission=tuple(_decode_bytes(document) for document in admission),
-        contacts=tuple(_parse_contact(contact) for contact in contacts),
-        profile=_parse_profile(optional.get("card", {})),
-        statics=read_devices(optional.get("statics", [])),
-        planned_overlap=overlap,
-        former=former,
-        restored=restored,
-        stale=stale,
-        dead_since=_unpack_list(optional.get("deadSince"), _FAILURE_TIME, "dead members"),
-        expired_devices=_unpack_list(optional.get("expiredDevices"), _EXPIRY, "expired devices"),
-        known_at=_parse_endpoints(optional.get("knownAt", [])),
-        witnessed_deaths=tuple(prefix for (prefix,) in observed_failures),
-    )
 
 
 def _unpack_list(value: object, entry: struct.Struct, what: str) -> tuple[Any, ...]:
@@ -203,29 +209,23 @@ def _parse_restored(value: object) -> tuple[int, bool]:
     raise ValueError("mesh.json has an invalid time of restoring")
 
 
-def _parse_rotation_keys(fields: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
-    """Returns the overlap of the planned key, the details of the former key, and the public keys of both by stem."""
-    overlap = 0
-    former = ("", 0, 0)
-    keys: dict[str, object] = {}
-    match fields.get("planned"):
-        case {"key": key, "overlap": int(overlap)} if overlap >= 0:
-            keys["planned"] = key
+def _parse_overlap(planned: object) -> int:
+    match planned:
         case None:
-            pass
-        case _:
-            raise ValueError("mesh.json has an invalid planned key")
-    match fields.get("former"):
-        case {"key": key, "interface": str(interface), "listenPort": int(port), "until": int(until)} if (
-            _INTERFACE.fullmatch(interface) and _is_port(port)
-        ):
-            keys["former"] = key
-            former = (interface, port, until)
+            return 0
+        case {"key": _, "overlap": int(overlap)} if overlap >= 0:
+            return overlap
+    raise ValueError("mesh.json has an invalid planned key")
+
+
+def _parse_former(former: object) -> tuple[str, int, int]:
+    match former:
         case None:
-            pass
-        case _:
-            raise ValueError("mesh.json has an invalid former key")
-    return overlap, former, keys
+            return _NO_FORMER_KEY
+        case {"key": _, "interface": str(interface), "listenPort": int(port), "until": int(until)}:
+            if _INTERFACE.fullmatch(interface) and _is_port(port):
+                return interface, port, until
+    raise ValueError("mesh.json has an invalid former key")
 
 
 def _decode_bytes(value: object, length: int | None = None) -> bytes:

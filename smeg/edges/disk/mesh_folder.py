@@ -81,16 +81,16 @@ class MeshFolder:
         planned = self._read_rotation_key("planned", description.keys)
         former = self._read_rotation_key("former", description.keys)
         return StoredMesh(
-            self.path.name,
-            description.name,
-            description.root,
-            description.interface,
-            description.listen_port,
-            wireguard,
-            description.admission,
-            description.contacts,
-            _read_key(self.path / "root.key", problems),
-            _read_key(self.path / "admin.key", problems),
+            id=self.path.name,
+            name=description.name,
+            root=description.root,
+            interface=description.interface,
+            listen_port=description.listen_port,
+            wireguard=wireguard,
+            admission=description.admission,
+            contacts=description.contacts,
+            root_seed=_read_key(self.path / "root.key", problems),
+            admin_seed=_read_key(self.path / "admin.key", problems),
             statics=description.statics,
             profile=description.profile,
             planned=PlannedKey(planned, description.planned_overlap) if planned is not None else None,
@@ -132,6 +132,9 @@ class MeshFolder:
     def write_manifest(self, manifest: Manifest) -> None:
         write_file(self.path / MANIFEST, msgspec.json.encode(manifest), PRIVATE_FILE)
 
+    def write_marker(self, name: str) -> None:
+        write_file(self.path / name, b"", PRIVATE_FILE)
+
     def has_keys_without_copy(self) -> bool:
         """Whether this mesh has a root or admin key that is nowhere else. If the root key was exported, the admin key
         is not needed, because the root key can make others."""
@@ -148,7 +151,7 @@ class MeshFolder:
         try:
             self._commit_staged_keys(self._read_description().keys)
         except ValueError as error:
-            self.set_aside(str(error))
+            self.set_aside_or_remove(str(error))
             return False
         return True
 
@@ -174,8 +177,8 @@ class MeshFolder:
         (self.path / "root.key").unlink(missing_ok=True)
         sync_folder(self.path)
 
-    def set_aside(self, reason: str) -> Problem | None:
-        """Rename a damaged folder, and return the problem. The remains of an unfinished join or removal are deleted."""
+    def set_aside_or_remove(self, reason: str) -> Problem | None:
+        """Rename a damaged folder and return the problem, or delete the remains of an unfinished join or removal."""
         is_complete = {"mesh.json", "wireguard.key"} <= set(os.listdir(self.path))
         if not is_complete and not self._signing_key_files():
             self.remove()
@@ -245,6 +248,11 @@ class MeshFolder:
         os.rename(self.path, new_path)
         sync_folder(self.path.parent)
         return new_path
+
+
+def is_folder_of_left_mesh(name: str) -> bool:
+    """Whether `MeshFolder.retire` has given a folder this name."""
+    return ".left-" in name
 
 
 def _key_file_names(*stems: str) -> list[str]:

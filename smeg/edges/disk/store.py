@@ -29,20 +29,11 @@ from smeg.edges.disk.backup import MESHES, finish_restore, write_archive
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import add_ended_mesh, clear_ended_meshes, read_ended_meshes
-from smeg.edges.disk.keyfiles import (
-    PRIVATE_FILE,
-    clear_temporaries,
-    ensure_private_folder,
-    read_secret,
-    store_errors,
-    store_failed,
-    write_file,
-    write_secret,
-)
+from smeg.edges.disk.keyfiles import clear_temporaries, ensure_private_folder, read_secret, store_errors, write_secret
 from smeg.edges.disk.last_host import is_last_host, record_host
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.mesh_description import encode
-from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder
+from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
@@ -84,26 +75,21 @@ class Store:
 
         Problem codes: `database-damaged`, `mesh-damaged`, `mesh-newer`, `key-file-damaged`, `store-failed`.
 
-        Raises `LocalError`:
-
-        - `key-file-exposed` for any key
-        - `key-file-damaged` for this node's own keys
-        - `key-file-missing` for this node's own keys, if there are meshes already
-        - `database-newer`, `store-failed`
+        Raises `LocalError`: `database-newer`, `store-failed`, and `key-file-exposed` for any key. For this node's own
+        keys, it also raises `key-file-damaged`, and `key-file-missing` if there are meshes.
         """
         self._check_open()
         problems: list[Problem] = []
         with store_errors(f"read the state in {self._folder}"):
             clear_temporaries(self._folder)
             ensure_private_folder(self._meshes)
-            has_meshes = any(self._meshes.glob("*/mesh.json"))
-            if self._was_replaced_by_restore():
+            was_replaced = self._was_replaced_by_restore()
+            if was_replaced:
                 # A machine restored from this node's backup has the keys now, and no remaining mesh needs them.
-                has_meshes = False
                 for name in _NODE_KEYS:
                     (self._folder / name).unlink(missing_ok=True)
-            may_be_cloned = self._keys_may_be_cloned()
-            identity, curve = (self._read_or_create_key(name, has_meshes, may_be_cloned) for name in _NODE_KEYS)
+            has_meshes = not was_replaced and any(self._meshes.glob("*/mesh.json"))
+            identity, curve = self._load_node_keys(must_exist=has_meshes)
             is_new_database = self._documents.open()
             if is_new_database and has_meshes:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
@@ -113,7 +99,7 @@ class Store:
             # On a full disk, a node without meshes gets new keys at each start. That does no harm.
             record_host(self._folder)
         documents = self._documents.read()
-        loaded = tuple(self._attach_documents(mesh, documents.get(mesh.id, ())) for mesh in meshes)
+        loaded = tuple(self._attach_documents_and_record_loss(mesh, documents.get(mesh.id, ())) for mesh in meshes)
         with suppress(LocalError):
             # Delete the documents of unfinished joins and removed meshes. After a failure, the next start retries.
             self._documents.keep_only(not_loaded.union(mesh.id for mesh in meshes))
@@ -125,17 +111,17 @@ class Store:
 
         Raises `LocalError`: `mesh-unknown`, `mesh-damaged`, `mesh-newer`, `key-file-exposed`.
         """
-        folder = self._existing_folder(mesh)
+        folder = self._require_mesh(mesh)
         with store_errors(f"read {folder.path}"):
             try:
-                stored = folder.read([])
+                stored = folder.read(problems=[])
             except ValueError as error:
                 raise MESH_DAMAGED.error(f"{folder.path} is damaged: {error}", "restart") from error
-        return self._attach_documents(stored, self._documents.read(mesh).get(mesh, ()))
+        return self._attach_documents_and_record_loss(stored, self._documents.read(mesh).get(mesh, ()))
 
-    def _attach_documents(self, mesh: StoredMesh, documents: tuple[bytes, ...]) -> StoredMesh:
-        """Attach the documents, and save any loss in the manifest at once, because the next start finds a sound
-        database. Each mesh is saved with this node's record, so a mesh without documents has lost them."""
+    def _attach_documents_and_record_loss(self, mesh: StoredMesh, documents: tuple[bytes, ...]) -> StoredMesh:
+        """A loss is saved in the manifest at once, because the next start finds a sound database. Each mesh is saved
+        with at least one document, this node's own, so a mesh without documents has lost them."""
         manifest = mesh.manifest
         if self._documents.has_found_damage or not documents:
             manifest = replace(manifest, was_damaged=True)
@@ -146,7 +132,7 @@ class Store:
 
     def save_manifest(self, mesh: str, manifest: Manifest) -> None:
         """Raises `LocalError`: `mesh-unknown`."""
-        self._existing_folder(mesh).write_manifest(manifest)
+        self._require_mesh(mesh).write_manifest(manifest)
 
     def take_problems(self) -> tuple[Problem, ...]:
         """The problems for database damage that was found since the last call or `load`."""
@@ -183,22 +169,16 @@ class Store:
                 clear_ended_meshes(self._folder)
 
     def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
-        """Delete the documents with these hashes (BLAKE2b-256) and add others, atomically. Ignores unknown hashes.
-
-        Raises `LocalError`: `mesh-unknown`, `mesh-invalid`, and `database-damaged` if the database turns out to be
-        damaged. It is then moved aside, nothing is saved, and the next call writes into a new one."""
-        self._check_exists(mesh)
+        """Like `DocumentTable.replace`. Ignores unknown hashes. Also raises `mesh-unknown` and `mesh-invalid`."""
+        self._require_mesh(mesh)
         _check_sizes(documents)
         self._documents.replace(mesh, obsolete_hashes, documents)
 
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None:
-        """Remove a mesh with its keys and documents. Does nothing if there is no such mesh. After a failure, call it
-        again.
+        """Remove a mesh with its keys and documents, if there is one. After a failure, call it again.
 
-        `ended` is the reason, if the user of this node has not asked for it. It is saved for `status`.
-
-        A root or admin key may be the only authority over a mesh that others are still in. So a folder with such a key
-        is renamed, and loses only its WireGuard keys. Then its new path is returned.
+        `ended` is the reason, if the user of this node has not asked for it. It is saved for `status`. A folder with a
+        root or admin key is renamed instead, and loses only its WireGuard keys. Then its new path is returned.
         """
         self._check_open()
         folder = self._folder_of(mesh)
@@ -226,18 +206,18 @@ class Store:
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None:
         for mesh in meshes:
-            write_file(self._existing_folder(mesh).path / BACKED_UP, b"", PRIVATE_FILE)
+            self._require_mesh(mesh).write_marker(BACKED_UP)
 
     def mark_root_exported(self, mesh: str) -> None:
-        write_file(self._existing_folder(mesh).path / EXPORTED, b"", PRIVATE_FILE)
+        self._require_mesh(mesh).write_marker(EXPORTED)
 
     def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
         """Save the WireGuard endpoints that have worked. Raises `LocalError`: `mesh-unknown`."""
-        self._existing_folder(mesh).write_endpoints(endpoints)
+        self._require_mesh(mesh).write_endpoints(endpoints)
 
     def forget_root(self, mesh: str) -> None:
         """Delete the root key of a mesh. Raises `LocalError` (`root-not-exported`) if it is nowhere else."""
-        folder = self._existing_folder(mesh)
+        folder = self._require_mesh(mesh)
         with store_errors(f"delete the root key in {folder.path}"):
             folder.forget_root()
 
@@ -269,15 +249,13 @@ class Store:
             raise LocalError("mesh-invalid", f"{mesh[:80]!r} is not a mesh id", "a mesh id is lower-case base32")
         return MeshFolder(self._meshes / mesh)
 
-    def _existing_folder(self, mesh: str) -> MeshFolder:
-        self._check_exists(mesh)
-        return self._folder_of(mesh)
-
-    def _check_exists(self, mesh: str) -> None:
-        """Keeps late writes from saving data for a mesh that was removed."""
+    def _require_mesh(self, mesh: str) -> MeshFolder:
+        """The folder of a mesh that exists. The check keeps late writes from saving data for a removed mesh."""
         self._check_open()
-        if not self._folder_of(mesh).is_mesh():
+        folder = self._folder_of(mesh)
+        if not folder.is_mesh():
             raise LocalError("mesh-unknown", f"no mesh {mesh} is kept in {self._folder}", "see `smeg-cli status`")
+        return folder
 
     def _was_replaced_by_restore(self) -> bool:
         """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
@@ -285,21 +263,19 @@ class Store:
             return False
         return any(ended.problem.code == REPLACED_BY_RESTORE.code for ended in read_ended_meshes(self._folder))
 
-    def _keys_may_be_cloned(self) -> bool:
-        """Whether no mesh needs the keys, and other machines may have the same ones."""
-        has_left_all = all(".left-" in name for name in os.listdir(self._meshes))  # See `MeshFolder.retire`.
-        return has_left_all and not is_last_host(self._folder)
-
-    def _read_or_create_key(self, name: str, has_meshes: bool, may_be_cloned: bool) -> Secret:
-        """A missing key is an error if there are meshes: their certificates name the old key."""
-        path = self._folder / name
-        if os.path.lexists(path) or has_meshes:
-            secret = read_secret(path)
-            if not may_be_cloned:
-                return secret
-        secret = new_secret(self._entropy)
-        write_secret(path, secret)
-        return secret
+    def _load_node_keys(self, *, must_exist: bool) -> list[Secret]:
+        """Read or create the `_NODE_KEYS`. Keys that no mesh needs are replaced if other machines may have them too."""
+        has_left_all = all(map(is_folder_of_left_mesh, os.listdir(self._meshes)))
+        may_be_cloned = has_left_all and not is_last_host(self._folder)
+        keys = []
+        for name in _NODE_KEYS:
+            path = self._folder / name
+            secret = read_secret(path) if must_exist or os.path.lexists(path) else None
+            if secret is None or may_be_cloned:
+                secret = new_secret(self._entropy)
+                write_secret(path, secret)
+            keys.append(secret)
+        return keys
 
     def _load_meshes(self, problems: list[Problem]) -> tuple[list[StoredMesh], set[str]]:
         """Returns the meshes without their documents, and the ids of those that are on disk but were not loaded."""
@@ -313,16 +289,14 @@ class Store:
                 continue
             folder = MeshFolder(path)
             try:
-                clear_temporaries(path)
-                meshes.append(folder.read(problems))
+                with store_errors(f"read {path}"):
+                    clear_temporaries(path)
+                    meshes.append(folder.read(problems))
             except ValueError as error:
-                problem = folder.set_aside(str(error))
+                problem = folder.set_aside_or_remove(str(error))
                 if problem is not None:
                     not_loaded.add(name)
                     problems.append(problem)
-            except OSError as error:
-                not_loaded.add(name)
-                problems.append(store_failed(f"read {path}", error).problem)
             except LocalError as error:
                 if error.problem.code not in ("store-failed", "mesh-newer"):
                     raise
