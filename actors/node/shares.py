@@ -14,8 +14,8 @@ from smeg.replacing import replace
 
 def share(config: Config, arguments: ShareRequest, wall: int) -> Config:
     if not _is_configured(config, arguments["network"]):
-        return replace(config, shared=config.shared.shared(arguments))
-    if config.shared_in_force.shared(arguments) != config.shared_in_force:
+        return replace(config, shared=config.shared.with_share(arguments))
+    if config.shared_in_force.with_share(arguments) != config.shared_in_force:
         raise set_in_configuration_error("share", f"how {arguments['network']} is shared")
     return config
 
@@ -28,7 +28,7 @@ def unshare(config: Config, arguments: SubnetArguments, wall: int) -> Config:
     if _is_configured(config, arguments["network"]):
         raise set_in_configuration_error("share", f"that {arguments['network']} is shared")
     config.shared_in_force.check_is_shared(read_network(arguments["network"]))
-    return replace(config, shared=config.shared.unshared(arguments["network"]))
+    return replace(config, shared=config.shared.without_share(arguments["network"]))
 
 
 def request_ipv4(config: Config, arguments: Ipv4Request, wall: int) -> Config:

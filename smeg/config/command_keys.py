@@ -81,7 +81,7 @@ def _network(value: str | None) -> IPv4Network | IPv6Network:
 def _validated(entry: ConfiguredShare) -> ConfiguredShare:
     """Dry-run the `share` command on an empty state, so that the file and the command accept the same entries."""
     try:
-        LocalShares().shared(entry.request("node"))
+        LocalShares().with_share(entry.request("node"))
     except LocalError as error:
         raise ValueError(error.problem.message) from None
     return entry

@@ -92,7 +92,7 @@ class Config(FileConfig):
         """All shared subnets. The key `share` takes precedence. Raises `LocalError` if there are too many."""
         shared = self.shared
         for each in self.share:
-            shared = shared.shared(each.request(self.name))
+            shared = shared.with_share(each.request(self.name))
         return shared
 
     def configured_domains(self, meshes: Mapping[str, str]) -> dict[str, str]:

@@ -17,7 +17,7 @@ from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.monitored_member import MonitoredMember
 from smeg.liveness.roll_call import RollCall
-from smeg.model.timeouts import MAX_LAG, measured_lag
+from smeg.model.timeouts import MAX_LAG, decode_announced_lag
 from smeg.schedule import Schedule
 
 SILENCE_SECONDS = 10.0
@@ -84,7 +84,7 @@ class LivenessReports:
 
     def report_peer_lag(self, peers: Iterable[MonitoredMember]) -> list[Message]:
         """Report the longest lag (processing delay) of a peer when its whole seconds change."""
-        lag = min(MAX_LAG, max((measured_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
+        lag = min(MAX_LAG, max((decode_announced_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
         before, self._reported_lag = self._reported_lag, int(lag)
         return [m.PeerLagChanged(self._mesh, int(lag))] if int(lag) != before else []
 

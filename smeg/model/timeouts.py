@@ -91,15 +91,18 @@ def announced_lag(lag: float, turns: int) -> float:
     return max(lag, turns * LAG_PER_TURN) if turns > 1 else lag
 
 
-def measured_lag(announced: float) -> float:
-    """The inverse of `announced_lag`: exactly 4 or 6 s mean rare heartbeats. Measured lags are rarely that round."""
+def decode_announced_lag(announced: float) -> float:
+    """A peer's lag, as far as its heartbeat reveals it. Exactly 4 or 6 s announce rare heartbeats and hide any lower
+    lag, so they count as 0. Measured lags are rarely that round."""
     only_announces_turns = any(announced == announced_lag(0.0, turns) for turns in range(2, MAX_TURNS + 1))
     return 0.0 if only_announces_turns else announced
 
 
 def prune_delay(grace: float, lag: float) -> float:
-    """The wait after a member's third missed epoch. `lag` is the maximum over this node and its monitored members."""
-    return grace + QUEUES_PER_ANSWER * lag if lag else 0.0
+    """The extra wait after a member's third missed epoch, given the longest lag of this node and those it monitors."""
+    if not lag:
+        return 0.0  # No answer is queued, and the epoch has already had its `grace`, the normal time for answers.
+    return grace + QUEUES_PER_ANSWER * lag
 
 
 def repair_delay(own_lag: float, other_lag: float) -> float:
@@ -158,9 +161,12 @@ class GracePeriods:
             self.for_all_until = max(self.for_all_until, now + ARRIVAL_GRACE)
 
     def ends_at(self, key: NodeKey, now: float, *, is_orphan: bool = False) -> float:
-        return max(now + ORPHAN_GRACE if is_orphan else now, self.start_ends_at(key), self._until.get(key, now))
+        """The end of the last grace period that applies to a member, or `now` if none does."""
+        earliest_end = now + ORPHAN_GRACE if is_orphan else now
+        return max(earliest_end, self.start_ends_at(key), self._until.get(key, now))
 
     def start_ends_at(self, key: NodeKey) -> float:
+        """The end of the period after this node's start, or `-inf` for a member that gets none."""
         return -inf if key[:PREFIX_BYTES] in self._pruned_before else self.for_all_until
 
 

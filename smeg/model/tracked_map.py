@@ -16,7 +16,6 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 KEPT_STEPS = 32
-"""The length of the change log."""
 
 
 class _LogEntry(Struct, Generic[K], frozen=True, eq=False):

@@ -1,8 +1,8 @@
 """Provides the DNS zone that a peer serves to its devices: the names in their mesh, and in the meshes bridged to it.
 
 A device has only one search domain, that of its mesh. So a label that is unknown there gets a CNAME into a bridged
-mesh. A peer knows only the names of meshes of which it is a member. A device also gets the records in the external
-domains that its peer accepts from the device's own mesh.
+mesh, if exactly one has it. A peer knows only the names of meshes of which it is a member. A device also gets its own
+mesh's records in external domains, such as `example.org`, if the peer's owner has *accepted* those for that mesh.
 
 State updates are indexed only when a device sends a query, so a node without devices does no such work.
 """
@@ -10,6 +10,7 @@ State updates are indexed only when a device sends a query, so a node without de
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 from typing import TypeVar
 
 import dns.message
@@ -23,7 +24,10 @@ from smeg.names.zone_meshes import Name
 from smeg.replacing import replace
 
 _ZONE_UPDATES = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
+"""Updates of the state derived from a mesh's signed documents, of its members' liveness, and of its routes."""
 _BRIDGE_UPDATES = (m.MeshStarted, m.AdvertisementsChanged)
+_LatestUpdates = dict[str, dict[type[Message], Message]]
+"""By mesh id and message type."""
 M = TypeVar("M", bound=Message)
 
 
@@ -42,8 +46,10 @@ class _DeviceZone(Zone):
 
     def find(self, name: Name) -> LookupResult | None:
         found = super().find(name)
-        if found is None or found.records or name[1:] != self._search_domain or name[0] in self._own.dns_records.labels:
+        if found is None or found.records or name[1:] != self._search_domain:
             return found
+        if name[0] in self._own.dns_records.labels:
+            return found  # An admin has defined this name in the device's own mesh, even if it has no address now.
         candidates = [(name[0], label, *self.apex) for label in self.mesh_ids()]
         existing = [each for each in candidates if (result := Zone.find(self, each)) and result.records]
         return LookupResult(found.apex, cname=existing[0]) if len(existing) == 1 else found
@@ -57,8 +63,18 @@ class VisibleNames:
         """The state updates that were last applied to the zone, by mesh and type."""
         self._responder = Responder(self.zone)
 
+    def catch_up(self, latest: _LatestUpdates, accepted_domains: dict[str, str]) -> None:
+        for started, kind in product(self.meshes, _ZONE_UPDATES):
+            update = latest[started.mesh].get(kind)
+            if update is not None and update is not self.indexed.get((started.mesh, kind)):
+                self.indexed[started.mesh, kind] = update
+                self.zone.update(update)
+        if accepted_domains != self.zone.external.accepted:
+            self.zone.update(m.DomainsAccepted(accepted_domains))
+
     def has(self, query: dns.message.Message) -> bool:
-        """Whether to answer from this zone. Unknown names under a shared apex like `.internal` may belong to others."""
+        """Whether the name is in a more specific zone than the top one, such as that of a mesh. Other names under a
+        shared apex like `.internal` may belong to other DNS servers."""
         found = self.zone.find(labels_of(query.question[0].name))
         return found is not None and found.apex != self.zone.apex
 
@@ -67,11 +83,9 @@ class VisibleNames:
 
 
 class NamesForDevices:
-    """Keeps the `VisibleNames` of each mesh up to date."""
-
     def __init__(self, apex: Name) -> None:
         self._apex = apex
-        self._latest: dict[str, dict[type[Message], Message]] = {}
+        self._latest: _LatestUpdates = {}
         self._visible: dict[str, VisibleNames] = {}
         self._accepted = m.DomainsAccepted({})
         self._up_to_date: set[str] = set()
@@ -97,14 +111,8 @@ class NamesForDevices:
         meshes, visible = (own, *self._bridged_to(mesh)), self._visible.get(mesh)
         if visible is None or visible.meshes != meshes:
             visible = self._visible[mesh] = VisibleNames(meshes, self._apex)
-        for mesh_id, kind in ((each.mesh, kind) for each in meshes for kind in _ZONE_UPDATES):
-            update = self._latest[mesh_id].get(kind)
-            if update is not None and update is not visible.indexed.get((mesh_id, kind)):
-                visible.indexed[mesh_id, kind] = update
-                visible.zone.update(update)
         accepted = {domain: its_mesh for domain, its_mesh in self._accepted.domains.items() if its_mesh == mesh}
-        if accepted != visible.zone.external.accepted:
-            visible.zone.update(m.DomainsAccepted(accepted))
+        visible.catch_up(self._latest, accepted)
         self._up_to_date.add(mesh)
         return visible
 

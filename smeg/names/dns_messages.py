@@ -119,14 +119,8 @@ class Responder:
         if query.edns > 0:
             response.set_rcode(dns.rcode.BADVERS)
             return
-        if len(query.question) != 1:
-            raise dns.exception.FormError
-        question = query.question[0]
-        kind = question.rdtype
-        if kind in (RdataType.OPT, RdataType.TSIG, RdataType.TKEY):
-            raise dns.exception.FormError
-        name = labels_of(question.name)
-        found = self._zone.find(name)
+        question = _checked_question(query)
+        kind, found = question.rdtype, self._zone.find(labels_of(question.name))
         is_transfer = kind in (RdataType.AXFR, RdataType.IXFR, RdataType.MAILA, RdataType.MAILB)
         if found is None or is_transfer or question.rdclass not in (_IN, RdataClass.ANY):
             response.set_rcode(dns.rcode.REFUSED)
@@ -134,16 +128,22 @@ class Responder:
         response.flags |= dns.flags.AA
         if not found.exists:
             response.set_rcode(dns.rcode.NXDOMAIN)
-        owner = question.name
-        if found.cname is not None:
-            response.answer = [_rrset(owner, RdataType.CNAME, [Target(found.cname)])]
-            if kind in (RdataType.CNAME, RdataType.ANY):
-                return
-            name, owner = found.cname, _name(found.cname)
-            found = self._zone.find(name) or found
+        if found.cname is None:
+            self._fill_sections(response, question.name, found, max_size, now)
+            return
+        response.answer = [_rrset(question.name, RdataType.CNAME, [Target(found.cname)])]
+        if kind not in (RdataType.CNAME, RdataType.ANY):
+            # A target outside this zone gets no records, and the SOA of the alias.
+            target = self._zone.find(found.cname) or found
+            self._fill_sections(response, _name(found.cname), target, max_size, now)
+
+    def _fill_sections(
+        self, response: dns.message.Message, owner: dns.name.Name, found: LookupResult, max_size: int, now: float
+    ) -> None:
+        """Add the records of `owner` that the question asks for, or else the SOA. SRV records cost extra tokens."""
         self._rate_limit.spend(now, SERVICE_COST * len(found.records.get("SRV", ())))
         max_records = max_size // _MIN_SRV_SIZE + 1
-        answers = self._answers(owner, found, kind, name, max_records)
+        answers = self._answers(owner, found, response.question[0].rdtype, max_records)
         response.answer += answers
         if not answers:
             response.authority = [self._soa(found.apex)]
@@ -152,20 +152,21 @@ class Responder:
             response.additional = [_rrset(_name(each), RdataType.AAAA, [address]) for each, address in addresses]
 
     def _answers(
-        self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name, max_records: int
+        self, owner: dns.name.Name, found: LookupResult, kind: RdataType, max_records: int
     ) -> list[dns.rrset.RRset]:
         """Build the answer section. The owner name is spelled as in the question, because some resolvers check that.
         SRV records beyond `max_records` cannot fit into the answer, and are not built."""
         answers = []
         for text, data in found.records.items():
-            if kind not in (RdataType.ANY, type_ := RdataType.from_text(text)):
+            type_ = RdataType.from_text(text)
+            if kind not in (RdataType.ANY, type_):
                 continue
             if type_ == RdataType.SRV:
                 # dnspython leaves out a whole set that does not fit. This way a truncated answer has as many as fit.
                 answers += [_rrset(owner, type_, [each]) for each in data[:max_records]]
             else:
                 answers.append(_rrset(owner, type_, data))
-        if name == found.apex and kind in (RdataType.ANY, RdataType.SOA):
+        if kind in (RdataType.ANY, RdataType.SOA) and labels_of(owner) == found.apex:
             soa = self._soa(found.apex)
             soa.name = owner
             answers.append(soa)
@@ -179,6 +180,12 @@ class Responder:
         return dns.rrset.from_rdata(_name(apex), TTL, soa)
 
 
+def _checked_question(query: dns.message.Message) -> dns.rrset.RRset:
+    if len(query.question) != 1 or query.question[0].rdtype in (RdataType.OPT, RdataType.TSIG, RdataType.TKEY):
+        raise dns.exception.FormError
+    return query.question[0]
+
+
 def query_flags(raw: bytes) -> dns.flags.Flag | None:
     """The flags of a query. None for a short packet, and for a response: answering that could start an endless loop."""
     flags = dns.flags.Flag(int.from_bytes(raw[2:4], "big"))
@@ -186,7 +193,6 @@ def query_flags(raw: bytes) -> dns.flags.Flag | None:
 
 
 def parse_standard_query(raw: bytes) -> dns.message.Message | None:
-    """None unless the bytes are a query with one question."""
     flags = query_flags(raw)
     if flags is None or dns.opcode.from_flags(flags) != dns.opcode.QUERY:
         return None
@@ -214,7 +220,6 @@ def max_answer_size(query: dns.message.Message, tcp: bool) -> int:
 
 
 def empty_response(query: dns.message.Message, rcode: dns.rcode.Rcode) -> dns.message.Message:
-    """A response without records, with the flag RA (recursion available)."""
     response = dns.message.make_response(query, recursion_available=True, our_payload=MAX_UDP_SIZE, pad=0)
     response.set_rcode(rcode)
     return response
@@ -226,10 +231,11 @@ def rcode_of(answer: bytes) -> dns.rcode.Rcode:
 
 def with_recursion_available(answer: bytes | None) -> bytes | None:
     """Set the flag RA, because some resolvers distrust a server without it."""
-    return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]
+    return answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:] if answer else answer
 
 
 def fresh_query(query: dns.message.Message) -> bytes:
+    """The same question for a health probe, with a new id and without the flags and options of the original client."""
     (question,) = query.question
     return dns.message.make_query(question.name, question.rdtype).to_wire()
 

@@ -62,7 +62,7 @@ class ExternalDomains:
         accepted = [domain for domain, its_mesh in self.accepted.items() if its_mesh == mesh]
         if not accepted or mesh not in self.dns_records:
             return outermost(accepted)
-        records = self.dns_records[mesh].outside
+        records = self.dns_records[mesh].external
         specific = outermost(domain for record in records for domain in self._accepted_domains_of(mesh, record))
         return specific if len(specific) <= MAX_DOMAINS else outermost(accepted)
 

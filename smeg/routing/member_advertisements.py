@@ -186,7 +186,7 @@ class MemberAdvertisements:
 
 def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network]) -> None:
     prefix = advertisement.prefix
-    if prefix == DEFAULT or advertisement.overlay:
+    if prefix == DEFAULT or advertisement.leads_to_mesh:
         return
     if prefix.prefixlen < MIN_PREFIX_LENGTH:
         raise RemoteError("not-allowed", f"{prefix} is wider than a /{MIN_PREFIX_LENGTH}")

@@ -229,8 +229,8 @@ class PathVector:
         if self._is_transit() and any(meshes[mesh].bridged for mesh, _ in advertisements):
             # Packets that others send through this node may only pass between the meshes that it bridges.
             advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if meshes[mesh].bridged]
-        # `overlay` marks a bridge's route into a mesh. It beats any node's claim to originate addresses of that mesh.
-        into_mesh = [(mesh, advertisement) for mesh, advertisement in advertisements if advertisement.overlay]
+        # A bridge's route into a mesh beats any node's claim to originate addresses of that mesh.
+        into_mesh = [(mesh, advertisement) for mesh, advertisement in advertisements if advertisement.leads_to_mesh]
         if len(into_mesh) < len(advertisements) and self._is_within_a_mesh(prefix):
             advertisements = into_mesh
         return [
@@ -245,7 +245,7 @@ class PathVector:
         if prefix.prefixlen < OVERLAY_BITS:
             return False
         overlay = prefix.supernet(new_prefix=OVERLAY_BITS)
-        return any(advertisement.overlay for _, advertisement in self._advertisements(overlay))
+        return any(advertisement.leads_to_mesh for _, advertisement in self._advertisements(overlay))
 
     def _advertisements(self, prefix: IPv6Network) -> list[tuple[str, Advertisement]]:
         return [

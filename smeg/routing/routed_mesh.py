@@ -205,7 +205,7 @@ class RoutedMesh:
         if prefix != DEFAULT and not self.policy.exports.permits(prefix):
             return False
         granted = self.grant(self._own)
-        allowed = advertisement.overlay or (granted is not None and may_advertise(granted, prefix))
+        allowed = advertisement.leads_to_mesh or (granted is not None and may_advertise(granted, prefix))
         if is_originator and not allowed:
             self.refused.add(prefix)
         else:

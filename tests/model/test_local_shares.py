@@ -16,16 +16,16 @@ def asking(network: str, **more: object) -> dict[str, Any]:
 
 
 def test_a_network_that_is_shared_again_only_changes_its_settings() -> None:
-    both = LocalShares().shared(asking("192.168.1.0/24")).shared(asking("2001:db8::/32"))
-    again = both.shared(asking("192.168.1.9/24", site="bern", range="10.9.8.0/24")).shared(
+    both = LocalShares().with_share(asking("192.168.1.0/24")).with_share(asking("2001:db8::/32"))
+    again = both.with_share(asking("192.168.1.9/24", site="bern", range="10.9.8.0/24")).with_share(
         asking("2001:db8::/32", translated=False)
     )
     assert [share.site for share in again.ipv4] == ["bern"]
     assert list(again.ipv6.values()) == [False]
     assert read_local_shares(again.fields()) == again
-    two = both.shared(asking("10.1.0.0/16"))
-    assert two.shared(asking("192.168.1.0/24")) == two
-    assert again.unshared("192.168.1.0/24").unshared("2001:db8::/32") == LocalShares()
+    two = both.with_share(asking("10.1.0.0/16"))
+    assert two.with_share(asking("192.168.1.0/24")) == two
+    assert again.without_share("192.168.1.0/24").without_share("2001:db8::/32") == LocalShares()
 
 
 @pytest.mark.parametrize(
@@ -42,16 +42,16 @@ def test_a_network_that_is_shared_again_only_changes_its_settings() -> None:
 )
 def test_a_share_that_members_could_not_use_is_refused(asked: dict[str, Any]) -> None:
     with pytest.raises(LocalError, match=r".") as caught:
-        LocalShares().shared(asked)
+        LocalShares().with_share(asked)
     assert caught.value.problem.code == "bad-argument"
 
 
 def test_there_is_a_limit_and_what_is_not_shared_cannot_end() -> None:
     full = LocalShares()
     for number in range(MAX_SHARES):
-        full = full.shared(asking(f"10.{number}.0.0/16"))
-    assert full.shared(asking("10.0.0.0/16", site="bern")).ipv4
+        full = full.with_share(asking(f"10.{number}.0.0/16"))
+    assert full.with_share(asking("10.0.0.0/16", site="bern")).ipv4
     with pytest.raises(LocalError, match="at most"):
-        full.shared(asking("10.99.0.0/16"))
+        full.with_share(asking("10.99.0.0/16"))
     with pytest.raises(LocalError, match="does not share"):
-        full.unshared("10.99.0.0/16")
+        full.without_share("10.99.0.0/16")

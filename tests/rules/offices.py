@@ -20,7 +20,7 @@ def offices(network: IPv4Network = OFFICE, /, **both_ways: bool) -> Meshes:
     world.add("server", "a")
     for site, goes_both_ways in both_ways.items():
         request = {"network": str(network), "site": site, "translated": True, "both_ways": goes_both_ways}
-        config = replace(parse("backend: dry-run", "node.yaml"), shared=LocalShares().shared(request))
+        config = replace(parse("backend: dry-run", "node.yaml"), shared=LocalShares().with_share(request))
         world.add(site, "a", config.routes, grant(prefixes=(str(ipv4.mapped(network)),)))
     world.settle()
     return world

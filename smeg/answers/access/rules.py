@@ -20,7 +20,7 @@ from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
-from smeg.model.settings.enforced_rules import read_body
+from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.rules.access import Access, indexes
 from smeg.rules.differences import differences
@@ -116,7 +116,7 @@ class RulesReport:
         """Whether a member enforces the newest rules. It would treat `over_allowed` as part of a wider network."""
         member, current = self._view.table[key], self._current
         published_documents = self._view.facts.annexes.get(key, {})
-        version, problem = read_body(published_documents)
+        version, problem = read_report(published_documents)
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
         elif over_allowed and not problem:

@@ -71,7 +71,7 @@ class NamesReport:
             "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._records.labels.keys()),
             "older_members": sorted(each.name for each in member_records if each.protocol < Since.DNS_RECORDS),
             "notes": list(map(problem_row, self.notes())),
-            "warnings": list(old_version_warnings(view.facts, self._records.outside)),
+            "warnings": list(old_version_warnings(view.facts, self._records.external)),
         }
 
     def notes(self) -> Iterator[Problem]:

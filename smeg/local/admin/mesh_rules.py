@@ -42,7 +42,7 @@ class MeshRules(Behaviour):
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.RulesEnforced):
-            self._annexes.set(enforced_rules.LABEL, enforced_rules.body(message.version, message.problem))
+            self._annexes.set(enforced_rules.LABEL, enforced_rules.encode_report(message.version, message.problem))
 
     @method_handles(RULES_CONFIRM)
     def confirm(self, arguments: InMesh) -> Change[AppliedRules]:

@@ -1,5 +1,6 @@
-"""Tracks the members' host numbers (the host parts of their IPv4 addresses), reading only changed annexes.
+"""Tracks the members' host numbers (the host parts of their IPv4 addresses) incrementally.
 
+Each node publishes its number in an annex, a signed document that it gossips. Only changed annexes are read again.
 Invariant: `HostNumbers.kept` equals `ipv4.resolve_numbers` over all published numbers.
 """
 
@@ -31,7 +32,6 @@ class HostNumbers:
         """The members with an IPv4 address, and their numbers after conflict resolution."""
 
     def after(self, members: Members, annexes: Annexes) -> HostNumbers:
-        """Derive the host numbers for these members and annexes incrementally. This object does not change."""
         successor = copy(self)
         successor._update(members, annexes)
         return successor
@@ -43,26 +43,30 @@ class HostNumbers:
         if not changed:
             return
         published = ipv4.published_numbers({node: annexes[node] for node in authors if node in annexes})
-        # The tie-break rule depends on the releases of all members, so all conflicts are resolved again.
-        changed |= self._contested
+        contested_before = self._contested
         for node in authors:
-            self._set_number(node, published.get(node, 0))
-        changed |= self._contested
-        to_resolve = {node: self._published[node] for node in changed if node in self._published}
-        self.kept = self.kept.change({**dict.fromkeys(changed), **ipv4.resolve_numbers(to_resolve, members, annexes)})
+            self._remove_number(node)
+            if node in published:
+                self._add_number(node, published[node])
+        # The tie-break rule depends on the releases of all members, so all old and new conflicts are resolved again.
+        affected = changed | contested_before | self._contested
+        to_resolve = {node: self._published[node] for node in affected if node in self._published}
+        winners = ipv4.resolve_numbers(to_resolve, members, annexes)
+        self.kept = self.kept.change({node: winners.get(node) for node in affected})  # None removes the entry.
 
-    def _set_number(self, node: NodeKey, number: int) -> None:
-        """Update the indexes. The number 0 means that the node has none."""
-        if before := self._published.get(node):
-            self._published = self._published.delete(node)
-            self._contested -= {node}
-            others = self.publishers[before] - {node}
-            self.publishers = self.publishers.set(before, others) if others else self.publishers.delete(before)
-            if len(others) == 1:
-                self._contested -= others
-        if number:
-            publishers = self.publishers.get(number, frozenset()) | {node}
-            self._published = self._published.set(node, number)
-            self.publishers = self.publishers.set(number, publishers)
-            if len(publishers) > 1:
-                self._contested |= publishers
+    def _remove_number(self, node: NodeKey) -> None:
+        if (number := self._published.get(node)) is None:
+            return
+        self._published = self._published.delete(node)
+        others = self.publishers[number] - {node}
+        self.publishers = self.publishers.set(number, others) if others else self.publishers.delete(number)
+        self._contested -= {node}
+        if len(others) == 1:
+            self._contested -= others
+
+    def _add_number(self, node: NodeKey, number: int) -> None:
+        publishers = self.publishers.get(number, frozenset()) | {node}
+        self._published = self._published.set(node, number)
+        self.publishers = self.publishers.set(number, publishers)
+        if len(publishers) > 1:
+            self._contested |= publishers

@@ -1,8 +1,9 @@
 """Assigns IPv4 addresses to members without coordination, and converts IPv4-mapped prefixes.
 
 Each mesh has an IPv4 /16, derived from the mesh id unless an admin has set another. A member that needs an address
-publishes a 15-bit *host number* in an annex: its offset in the lower half of that network. If two members publish the
-same number, `seniority.py` decides who keeps it. The upper half is for mapped subnets (1:1 NAT) and for devices.
+picks a 15-bit *host number*, its offset in the lower half of that network. It publishes the number in an annex, a
+signed document that it gossips under `LABEL`. If two members publish the same number, `seniority.py` decides who keeps
+it. The upper half is for the 1:1 NAT of shared subnets, and for devices.
 
 Routes and interface state hold IPv4 prefixes as IPv4-mapped IPv6 prefixes (RFC 4291, section 2.5.5.2). Only the
 WireGuard backends tell the families apart.
@@ -19,17 +20,16 @@ from itertools import chain
 from msgspec import Struct
 
 from smeg.documents.annex_readers import reads_bytes
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import seniority
+from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.members import Members
 from smeg.prefixes import prefix
 
 LABEL = "ipv4"
-"""The label of the annex."""
 ALL_IPV4 = IPv6Network("::ffff:0:0/96")
-"""0.0.0.0/0, as a mapped prefix."""
+"""0.0.0.0/0, as an IPv4-mapped prefix."""
 _MAPPED = ALL_IPV4.network_address.packed[:12]
 _FIRST_MAPPED = int(ALL_IPV4.network_address)
 PRIVATE = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")))
@@ -38,7 +38,6 @@ SETTING = "ipv4"
 """The name of the setting for the whole mesh. Its value is a network, or `NONE`."""
 NONE = "none"
 MESH_LENGTH = 16
-"""The prefix length of a mesh's network."""
 _HOST_NUMBERS = 1 << 15
 _DRAWS = 64
 """Hashed host numbers that a member tries before it searches linearly."""
@@ -102,9 +101,7 @@ def exported_device_address(mesh: str, wireguard: bytes) -> IPv4Address:
     return exported_device_network(mesh)[1 + drawn % _DEVICE_ADDRESSES]
 
 
-def resolve_numbers(
-    published: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
-) -> dict[NodeKey, int]:
+def resolve_numbers(published: Mapping[NodeKey, int], members: Members, annexes: Annexes) -> dict[NodeKey, int]:
     """The host numbers of members after conflict resolution. `published` is the result of `published_numbers`."""
     found = {node: published[node] for node in sorted(filter(members.__contains__, published))}
     if len(set(found.values())) == len(found):
@@ -114,16 +111,23 @@ def resolve_numbers(
     for node, number in found.items():
         if (other := by_number.setdefault(number, node)) != node:
             conflicts.setdefault(number, [other]).append(node)
-    has_claims = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
-    by_seniority = has_claims and seniority.is_supported(members)
-    for number, nodes in conflicts.items():
-        claim = seniority.number_claim(number)
-        held_for = {node: seniority.held_for(annexes[node], claim) if by_seniority else 0 for node in nodes}
-        by_number[number] = max(nodes, key=held_for.__getitem__)  # `nodes` is sorted, so the lowest key wins a tie.
+    by_number |= _break_ties(conflicts, members, annexes)
     return {node: number for node, number in found.items() if by_number[number] == node}
 
 
-def published_numbers(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
+def _break_ties(conflicts: Mapping[int, list[NodeKey]], members: Members, annexes: Annexes) -> dict[int, NodeKey]:
+    """The winner of each contested number: the node that has held it longest, and then the one with the lowest key."""
+    has_claims = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
+    if not has_claims or not seniority.is_supported(members):
+        return {number: min(nodes) for number, nodes in conflicts.items()}
+    winners = {}
+    for number, nodes in conflicts.items():
+        held_for = {node: seniority.held_for(annexes[node], seniority.number_claim(number)) for node in nodes}
+        winners[number] = max(sorted(nodes), key=held_for.__getitem__)
+    return winners
+
+
+def published_numbers(annexes: Annexes) -> dict[NodeKey, int]:
     """The numbers that nodes have published, including non-members and the losers of conflicts."""
     return {
         node: number
@@ -133,7 +137,7 @@ def published_numbers(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[No
 
 
 def body(number: int) -> bytes:
-    """The body of the annex."""
+    """Encode a host number as the body of the annex."""
     return str(number).encode()
 
 
@@ -162,6 +166,7 @@ def _hashed_number(node: NodeKey, attempt: int) -> int:
 
 
 def mapped(network: IPv4Network) -> IPv6Network:
+    """Convert an IPv4 network to an IPv4-mapped IPv6 prefix."""
     return prefix(_FIRST_MAPPED + int(network.network_address), 96 + network.prefixlen)
 
 
@@ -193,6 +198,5 @@ def unmapped(network: IPv6Network) -> IPv4Network | IPv6Network:
 
 @reads_bytes(LABEL, otherwise=0, cached=_HOST_NUMBERS)
 def _read_number(text: bytes) -> int:
-    """The number in the body of an annex; 0 if there is none."""
     number = int(text) if text.isdigit() and len(text) <= 5 else 0
     return number if number < _HOST_NUMBERS else 0

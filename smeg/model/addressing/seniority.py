@@ -1,11 +1,14 @@
-"""Breaks the tie when two members publish the same IPv4 host number, or the same mapped subnet (`range`).
+"""Breaks the tie when two members *claim* the same IPv4 host number, or the same mapped subnet (1:1 NAT, `range`).
 
-During such a conflict, each member publishes in an annex for how many seconds it has held its *claim*. These are
-durations, so no two clocks are compared. The longer duration wins, then the lower key. Release 1.2 compares only keys.
-While any member runs it, all members do the same, and the durations only tell the two claimants which of them must
-yield (`smeg/routing/claims.py`).
+During such a conflict, each member publishes for how long it has held its claim, so no two clocks are compared. The
+longer duration wins, then the lower key. Release 1.2 compares only keys. While any member runs it, all members do the
+same, and the durations only tell the two claimants which of them must yield (`smeg/routing/claims.py`).
 
-A member also records in this annex when it took a number that its user chose, and reads that back after a restart.
+The durations are in an annex, a signed document that the member gossips under `LABEL`. Its body has two kinds of keys:
+
+- A claim (`number_claim`, `range_claim`) maps to its duration in seconds.
+- A `start_time_key` maps to the Unix time at which the member took a number that its user chose. The member reads that
+  back after a restart.
 """
 
 from __future__ import annotations
@@ -22,7 +25,6 @@ from smeg.documents.records import Member
 from smeg.gossip_versions import Since
 
 LABEL = "held-for"
-"""The label of the annex."""
 MAX_SECONDS = 2**40
 
 
@@ -31,27 +33,27 @@ def number_claim(number: int) -> str:
 
 
 def range_claim(mapped_subnet: int | IPv4Network) -> str:
+    """The subnet is a network that the user has chosen, or the third octet of an automatically allocated one."""
     return f"range {mapped_subnet}"
 
 
 def start_time_key(claim: str) -> str:
-    """The annex key for the time at which a claim began, in seconds since 1970."""
     return f"{claim} since"
 
 
 def body(seconds: Mapping[str, int]) -> bytes:
-    """The body of the annex, from the seconds of each contested claim."""
+    """Encode durations and start times, both in seconds, as the body of the annex."""
     return orjson.dumps(seconds, option=orjson.OPT_SORT_KEYS) if seconds else b""
 
 
 def held_for(annexes: Mapping[str, Annex], claim: str) -> int:
-    """The seconds that the annexes of a member state for a claim; 0 if they state none."""
+    """The duration that a member states for a claim, or the time for a `start_time_key`. 0 if it states none."""
     return _read(annexes[LABEL].body).get(claim, 0) if LABEL in annexes else 0
 
 
 @reads_json(LABEL, dict[str, int], otherwise={})
-def _read(claims: dict[str, int]) -> Mapping[str, int]:
-    return {claim: seconds for claim, seconds in claims.items() if 0 < seconds <= MAX_SECONDS}
+def _read(entries: dict[str, int]) -> Mapping[str, int]:
+    return {key: seconds for key, seconds in entries.items() if 0 < seconds <= MAX_SECONDS}
 
 
 def ignores_seniority(member: Member) -> bool:

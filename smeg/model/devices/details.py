@@ -1,8 +1,8 @@
 """Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
-The device's peer publishes them in one annex per device, so that the list of all its devices (`device_list.py`)
-keeps the format of release 1.2. A device from `export --static` has no details. *File* means the device's WireGuard
-config file, and *spare* its backup peer, for which it has a second file.
+The device's peer publishes them in an annex, a signed document that it gossips under a label. There is one per device,
+so that the list of all its devices (`device_list.py`) keeps the format of release 1.2. A device from `export --static`
+has no details. *File* means the device's WireGuard config file, and *spare* its backup peer, with a file of its own.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from smeg.model.devices.files import FileInputs, FileOptions
 from smeg.replacing import replace
 
 LABEL_PREFIX = "device/"
-"""The annex label is this prefix, followed by the device's name."""
 
 
 class DeviceDetails(Struct, frozen=True, omit_defaults=True):
@@ -61,7 +60,6 @@ def label(name: str) -> str:
 
 
 def body(details: DeviceDetails) -> bytes:
-    """The body of the annex."""
     return msgspec.json.encode(details)
 
 

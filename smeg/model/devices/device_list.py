@@ -1,9 +1,9 @@
-"""Serialises the annex in which a peer lists its devices, and decides which listings are valid.
+"""Serialises a peer's list of devices as an annex (a signed document gossiped under a label), and validates listings.
 
-A device is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that lists its key, or
-to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address is derived from its key, so
-a peer cannot claim a member's address for it. A device is valid until it expires, an admin evicts it (`evictions.py`),
-or its primary peer removes it or stops being a member. Every `wall` is Unix time.
+A device ("static client" in errors) is a plain WireGuard client without a daemon, such as a phone. It connects to the
+peer that lists its key, or to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address
+is derived from its key, so a peer cannot claim a member's address for it. A device is valid until it expires, an admin
+evicts it (`evictions.py`), or its primary peer removes it or stops being a member. Every `wall` is Unix time.
 """
 
 from __future__ import annotations
@@ -35,7 +35,6 @@ from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 LABEL = "static"
-"""The label of the annex."""
 MAX_DEVICES_PER_PEER = 64
 LIFETIME = 365 * 24 * 3600
 """Seconds for which a device is valid by default."""
@@ -46,17 +45,16 @@ _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 class Device(Struct, frozen=True):
     name: str
-    """A DNS label."""
     wireguard: bytes
     """Its WireGuard public key, 32 bytes."""
     expires: int
     """In seconds since 1970."""
     details: DeviceDetails | None = None
+    """Its further properties, which have an annex of their own. A device from `export --static` has none."""
     primary_peer: NodeKey | None = None
     """For a device with a backup peer: the primary peer. This is neither stored nor published."""
 
     def __post_init__(self) -> None:
-        """Raises `ValueError`."""
         if not _NAME.fullmatch(self.name):
             raise ValueError(f"{self.name[:80]!r} is not {LABEL_RULE}{did_you_mean(self.name)}")
         if len(self.wireguard) != KEY_BYTES or self.wireguard == bytes(KEY_BYTES):
@@ -110,19 +108,18 @@ def _parse_devices(listed: list[_DeviceFields]) -> tuple[Device, ...]:
 
 
 def body(devices: Iterable[Device]) -> bytes:
-    """The body of the annex with the list. The details go into separate annexes (`bodies`)."""
+    """Encode only the list, without the details, as the body of the annex `LABEL`."""
     return orjson.dumps([replace(device, details=None).fields() for device in devices])
 
 
 def bodies(devices: Collection[Device]) -> dict[str, bytes]:
-    """The bodies of all annexes for the devices of a peer, by label."""
+    """Encode all annexes for a peer's devices, by label: the list, and the details of each device."""
     details = {device_details.label(each.name): device_details.body(each.details) for each in devices if each.details}
     return {**details, LABEL: body(devices)} if devices else {}
 
 
 @reads_json(LABEL, list[_DeviceFields], otherwise=(), cached=1024)
 def read_body(listed: list[_DeviceFields]) -> tuple[Device, ...]:
-    """The inverse of `body`."""
     return _parse_devices(listed)
 
 
@@ -155,8 +152,9 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
 
 
 def valid_listing(mesh: str, candidates: Sequence[Listing]) -> Listing | None:
-    """Choose among the listings of one key: the only one with a proof of its peer (`proofs.py`), or else None. If all
-    are from `export --static`, which has no proofs, the first one wins, as in release 1.2."""
+    """Choose among the listings of one key. An uncontested listing is always valid. In a conflict, the only one whose
+    peer has a signature by the device's key (`is_proven`) wins, or else none. If all are from `export --static`, which
+    has no such signatures, the first one wins, as in release 1.2."""
     if len(candidates) == 1 or all(device.details is None for _, device in candidates):
         return candidates[0]
     proven = [
@@ -177,7 +175,7 @@ def backup_peer_of(device: Device, members: Members) -> NodeKey | None:
 
 
 def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: Annexes) -> NodeKey:
-    """The backup peer if its handshake report for the device is newer than the primary peer's; else the primary."""
+    """The peer that reports the higher failover epoch for the device. The primary wins a tie."""
     backup, key = backup_peer_of(device, members), device.wireguard
     if backup is None or published_report(annexes, backup, key).epoch <= published_report(annexes, primary, key).epoch:
         return primary
@@ -185,13 +183,12 @@ def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: A
 
 
 def published_devices(node_annexes: Mapping[str, Annex]) -> tuple[Device, ...]:
-    """The devices in the annexes of one node, with their details."""
     if LABEL not in node_annexes:
         return ()
     return tuple(_with_details(device, node_annexes) for device in read_body(node_annexes[LABEL].body))
 
 
-def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[Device]:
+def listed_by_anybody(annexes: Annexes) -> list[Device]:
     """The devices that any node has published, valid or not."""
     return [device for node in annexes_with_label(annexes, LABEL) for device in published_devices(annexes[node])]
 

@@ -2,8 +2,8 @@
 
 - A setting of the mesh has the WireGuard key of the device in its name. Like all documents of admins, the setting stays
   in force after its admin has left.
-- An annex of the admin's node lists the keys. Release 1.3 and older write and read only this form. The annex contains
-  the admin's certificate and signature, and ends with the membership of the node that publishes it.
+- An annex, a signed document that the admin's node gossips under `LABEL`, lists the keys. It has the admin's
+  certificate and signature, and ends with the node's membership. Release 1.3 and older know only this form.
 
 Every member drops an evicted device, even if the device's own peer does not.
 """
@@ -11,7 +11,7 @@ Every member drops an evicted device, even if the device's own peer does not.
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable
 from functools import lru_cache
 
 import orjson
@@ -19,16 +19,14 @@ from msgspec import Struct
 
 from smeg.documents.addresses import mesh_id
 from smeg.documents.annex_readers import reads_json
-from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, read_certificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, base64, from_base64, sign, verify
 from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.documents.signing import parse
 from smeg.errors import RemoteError
-from smeg.model.membership.annex_table import annexes_with_label
+from smeg.model.membership.annex_table import Annexes, annexes_with_label
 
 LABEL = "static-evicted"
-"""The label of the annex."""
 MAX_EVICTED = 64
 """Keys in one annex."""
 _SIGNATURE_DOMAIN = b"smegmesh/1/static-evicted\0"
@@ -65,7 +63,6 @@ def name_and_reason(value: bytes) -> tuple[str, str]:
 
 
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
-    """The WireGuard keys of the devices that these documents evict."""
     keys = (key_in_setting_name(each.setting) for each in admin_documents if isinstance(each, SettingPart))
     return frozenset(filter(None, keys))
 
@@ -78,9 +75,7 @@ def signed_body(mesh: str, admin: AdminCertificate, signing_key: Secret, devices
     return orjson.dumps({**fields, "signature": base64(signature)})
 
 
-def evicted_by_annexes(
-    mesh: str, members: Container[NodeKey], annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
-) -> frozenset[bytes]:
+def evicted_by_annexes(mesh: str, members: Container[NodeKey], annexes: Annexes, wall: int) -> frozenset[bytes]:
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
     evicted: set[bytes] = set()
     for node, annex in annexes_with_label(annexes, LABEL).items():

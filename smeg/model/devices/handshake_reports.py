@@ -1,8 +1,8 @@
-"""Packs the annex in which a peer reports its devices' handshakes, which also decides their failover.
+"""Packs a peer's reports of its devices' handshakes into an annex, a signed document that it gossips under `LABEL`.
 
-A device may have a primary and a backup peer. The one with the higher failover `epoch` serves it, and the primary if
-both are equal. When the device connects to the standby peer, that peer takes over by raising its epoch above the
-other's. No clocks are compared, and the other peer need not be alive.
+The reports also decide failover. A device may have a primary and a backup peer. The one with the higher failover
+`epoch` serves it, and the primary if both are equal. When the device connects to the one that does not serve it, that
+peer takes over by raising its epoch above the other's. No clocks are compared, and the other peer need not be alive.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from smeg.documents.keys import NodeKey
 from smeg.model.membership.annex_table import Annexes
 
 LABEL = "devices-seen"
-"""The label of the annex."""
 MAX_EPOCH = 2**32 - 1
 _PREFIX_BYTES = 12
 _ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
@@ -41,7 +40,6 @@ def body(reports: Mapping[bytes, HandshakeReport]) -> bytes:
 
 
 def published_report(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> HandshakeReport:
-    """The report that a peer has published about the device with this key."""
     annex = annexes[peer].get(LABEL) if peer in annexes else None
     return NO_HANDSHAKE if annex is None else _read(annex.body).get(wireguard[:_PREFIX_BYTES], NO_HANDSHAKE)
 

@@ -23,7 +23,6 @@ def is_within(network: Network, others: Iterable[Network]) -> bool:
 
 
 def disjoint_from(networks: Iterable[Network], avoided: Collection[Network]) -> list[Network]:
-    """The networks that have no address in common with the avoided networks."""
     return [each for each in networks if not any(other[0] in each or each[0] in other for other in avoided)]
 
 

@@ -88,7 +88,6 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
 
 @lru_cache(maxsize=1024)
 def assignable_numbers(peer: NodeKey) -> frozenset[int]:
-    """The numbers that a peer may assign to its devices."""
     drawn = struct.unpack(f">{_DRAWS}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS))
     return frozenset(_FIRST_NUMBER + each % (_LAST_NUMBER - _FIRST_NUMBER + 1) for each in drawn)
 

@@ -19,7 +19,6 @@ from smeg.documents.keys import KEY_BYTES, Secret, node_key, sign, verify
 
 
 def device_key(seed: Secret) -> Secret:
-    """The private WireGuard key that belongs to an Ed25519 seed."""
     return Secret(crypto_sign_ed25519_sk_to_curve25519(crypto_sign_seed_keypair(seed.reveal())[1]))
 
 

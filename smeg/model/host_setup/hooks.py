@@ -59,8 +59,6 @@ def parse_command(text: str) -> Command:
 
 @dataclass(frozen=True, slots=True)
 class Hooks:
-    """The hooks of one mesh."""
-
     commands: Mapping[Hook, tuple[Command, ...]] = field(default_factory=dict)
     limit: float = 10.0
     """Seconds that the commands of one hook may take together."""
@@ -93,11 +91,9 @@ class HookPolicy:
 
     @property
     def any(self) -> bool:
-        """Whether there are any commands at all."""
         return any(hooks.commands for hooks in (self.general, *self.meshes.values()))
 
     @property
     def has_down_commands(self) -> bool:
-        """Whether there are commands to run when an interface goes down."""
         all_hooks = (self.general, *self.meshes.values())
         return any(hooks.commands.get(hook) for hooks in all_hooks for hook in (Hook.PRE_DOWN, Hook.POST_DOWN))

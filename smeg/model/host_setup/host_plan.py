@@ -33,7 +33,6 @@ class HostSettings(Struct, frozen=True):
     forwarding: Mode = Mode.MESH
     opens_firewalls: bool = True
     answers_containers: bool = False
-    """Whether the daemon answers the DNS queries of containers."""
 
 
 class MeshOnHost(Struct, frozen=True):
@@ -47,11 +46,11 @@ class MeshOnHost(Struct, frozen=True):
     has_ipv4_exit: bool = False
     """Whether an exit of this mesh carries this host's IPv4 traffic now."""
     shared: tuple[Network, ...] = ()
-    """The subnets that other members share, except mapped subnets (1:1 NAT) within the mesh's own network."""
+    """Remote subnets: those that other members share, except 1:1 NAT prefixes within the mesh's own network."""
     bridged: tuple[IPv6Network, ...] = ()
     """The other meshes that are reached through this one."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 subnets that this host shares in this mesh."""
+    """Local subnets: the IPv4 subnets that this host shares in this mesh."""
     forbidden: tuple[Network, ...] = ()
     """The prefixes that this host is configured to advertise, but may not in this mesh. `::/0` stands for the exit."""
     device_network: IPv4Network | None = None
@@ -72,10 +71,11 @@ class MeshOnHost(Struct, frozen=True):
     """Whether this host's exit runs a release that has no routes to the IPv4 addresses of the `exit_devices`."""
     forwards_between_members: bool = False
     is_bridged: bool = False
+    """Whether this host itself routes between this mesh and its other meshes that have this flag."""
     answers_dns: bool = False
     """Whether the daemon serves DNS in this mesh for the users of this exit."""
     has_dns_fallback: bool = False
-    """Whether `ANY_DNS_SERVER` leads to another exit, because the daemon of an exit in use is down."""
+    """Whether DNS queries go to another exit, because the daemon of an exit in use is down."""
     mtus: tuple[tuple[IPv4Network, int], ...] = ()
     """The IPv4 destinations whose path MTU is below the MTU of the interface."""
 
@@ -97,17 +97,15 @@ class HostFacts(Struct, frozen=True):
 
     links: tuple[HostLink, ...] = ()
     mesh_addresses: tuple[Address, ...] = ()
-    """The addresses of all mesh interfaces, including those with a former key."""
+    """The addresses of all mesh interfaces, including those that still serve the old key after a key rotation."""
     mesh_indexes: Mapping[str, int] = field(default_factory=dict)
-    """The index of each mesh interface, by its name."""
     ipv4_routes: tuple[IPv4Network, ...] = ()
     """The private networks to which the main table has routes outside the meshes."""
     routes: tuple[ListedRoute, ...] = ()
     """The routes of any origin and table that overlap the networks which matter to the meshes."""
     resolvers: tuple[Address, ...] = ()
-    """The host's DNS servers."""
     servers: tuple[Address, ...] = ()
-    """The host's gateways and DNS servers."""
+    """The host's gateways and its `resolvers`. They are never routed into a mesh."""
     sysctls: Sysctls = field(default_factory=dict)
     """The values that the sysctls would have without smegmesh."""
     first_ephemeral_port: int = 32768
@@ -159,7 +157,6 @@ class HostPlan(Struct, frozen=True):
     """The desired state of a host, except the IPv6 addresses and routes of mesh interfaces (`smeg/interface/`)."""
 
     has_kill_switch: bool = False
-    """Whether internet traffic is blocked unless it goes through an exit."""
     packet_path: Filter | None = None
     """The main nftables table: marks, NAT and forwarding filters."""
     at_boot: Filter | None = None
@@ -173,5 +170,6 @@ class HostPlan(Struct, frozen=True):
     persistent_sysctls: frozenset[str] = frozenset()
     """The sysctls that are not restored, because the host's owner wants their values."""
     openings: tuple[Opening, ...] = ()
+    """The traffic that other firewalls on the host, such as firewalld or ufw, must allow."""
     clashes: Mapping[str, Problem] = field(default_factory=dict)
     """By interface: the address conflict that keeps this host from having IPv4 in that mesh."""

@@ -59,7 +59,6 @@ class RoutingRule(Struct, frozen=True, order=True):
 
     priority: int
     table: int = 0
-    """The table to look up."""
     goto: int = 0
     """The priority of the rule to continue with."""
     refuses: bool = False

@@ -1,7 +1,7 @@
 """Holds the annexes of all nodes of a mesh in an immutable table, indexed by node and by label.
 
-With IPv4 or access rules every member has an annex, but only a few share subnets, serve devices or advertise routes.
-The label index finds those few without a scan.
+An annex is a signed document that a node gossips under a label. With IPv4 or access rules every member has one, but
+only a few share subnets, serve devices or advertise routes. The label index finds those few without a scan.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
 class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
-    """Immutable. Nodes without annexes have no entry."""
+    """Nodes without annexes have no entry. Derive tables only by `with_annexes`: `change` does not keep `by_label`."""
 
     def __init__(self) -> None:
         super().__init__()
         self.by_label: Map[str, Map[NodeKey, Annex]] = Map()
 
     def with_annexes(self, node: NodeKey, changed: Mapping[str, Annex | None]) -> AnnexTable:
-        """A table in which these annexes of a node are added or replaced. Those with the value None are removed."""
+        """A copy with these annexes of a node added or replaced. The value None removes an annex, which must exist."""
         of_node: Map[str, Annex] = self.get(node, Map())
         by_label = self.by_label
         for label, annex in changed.items():
@@ -41,14 +41,12 @@ class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
 
 
 def annexes_with_label(annexes: Annexes, label: str) -> Mapping[NodeKey, Annex]:
-    """The annexes with this label, by node."""
     if isinstance(annexes, AnnexTable):
         return annexes.by_label.get(label, Map())
     return {node: of_node[label] for node, of_node in annexes.items() if label in of_node}
 
 
 def authors(annexes: Annexes, is_wanted: Callable[[str], bool]) -> frozenset[NodeKey]:
-    """The nodes that have an annex with any label that `is_wanted`."""
     if isinstance(annexes, AnnexTable):
         return frozenset(node for label, by_node in annexes.by_label.items() if is_wanted(label) for node in by_node)
     return frozenset(node for node, of_node in annexes.items() if any(map(is_wanted, of_node)))

@@ -1,11 +1,12 @@
 """Defines the state of a WireGuard key rotation: the keys kept on disk, and the node's request for a new certificate.
 
-The request is an annex with a proof of the new key. An admin's daemon responds with a renewed certificate.
+The request is an annex, a signed document that the node gossips under `LABEL`. It proves possession of the new key.
+An admin's daemon responds with a renewed certificate.
 """
 
 from __future__ import annotations
 
-import orjson
+import msgspec
 from msgspec import Struct
 
 from smeg.argument_limits import MAX_OVERLAP
@@ -16,7 +17,6 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, x25519_p
 from smeg.documents.records import CertifiedNode
 
 LABEL = "new-key"
-"""The label of the annex."""
 
 
 class PlannedKey(Struct, frozen=True):
@@ -28,12 +28,11 @@ class PlannedKey(Struct, frozen=True):
 
 
 class PreviousKey(Struct, frozen=True):
-    """The former key of a node, and the interface that still uses it."""
+    """This node's replaced private key, and the interface that still uses it. `FormerKey` certifies the public key."""
 
     secret: Secret
     interface: str
     port: int
-    """The UDP listen port."""
     until: int
     """In seconds since 1970."""
 
@@ -43,8 +42,6 @@ class PreviousKey(Struct, frozen=True):
 
 
 class KeyRequest(Struct, frozen=True):
-    """A node's request for a certificate for its new WireGuard key."""
-
     wireguard: bytes
     """The new public key."""
     proof: bytes
@@ -55,18 +52,10 @@ class KeyRequest(Struct, frozen=True):
     """Seconds for which the present key stays valid."""
 
     def body(self) -> bytes:
-        """The body of the annex."""
-        return orjson.dumps(
-            {
-                "wireguard": base64(self.wireguard),
-                "proof": base64(self.proof),
-                "port": self.port,
-                "overlap": self.overlap,
-            }
-        )
+        fields = _RequestFields(base64(self.wireguard), base64(self.proof), self.port, self.overlap)
+        return msgspec.json.encode(fields)
 
     def is_proven(self, mesh: str, certified: CertifiedNode) -> bool:
-        """Whether the proof is valid for this node."""
         return proves_keys(self.proof, mesh, certified.node, self.wireguard, certified.curve)
 
     def former(self, certified: CertifiedNode, wall: int) -> FormerKey | None:
@@ -83,7 +72,6 @@ class _RequestFields(Struct):
 
 @reads_json(LABEL, _RequestFields, otherwise=None)
 def read_request(fields: _RequestFields) -> KeyRequest | None:
-    """The inverse of `KeyRequest.body`; None if it is not a valid request."""
     request = KeyRequest(from_base64(fields.wireguard), from_base64(fields.proof), fields.port, fields.overlap)
     lengths = len(request.wireguard), len(request.proof)
     is_in_bounds = 0 <= request.port <= 65535 and 0 <= request.overlap <= MAX_OVERLAP

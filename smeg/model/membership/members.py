@@ -71,7 +71,6 @@ class Ranks:
 
     @classmethod
     def of(cls, keys: tuple[NodeKey, ...]) -> Ranks:
-        """The interned instance for these sorted keys."""
         tag = blake2b(b"".join(keys), digest_size=8).digest()
         ranks = cls._instances.get((tag, len(keys)))
         if ranks is None:
@@ -88,7 +87,6 @@ class Ranks:
         return Ranks.of(tuple(sorted([*keys, *added])))
 
     def since(self, before: Ranks) -> RankChanges:
-        """The difference from an earlier list."""
         changes = self._cached_changes.get(before.tag)
         if changes is None:
             changes = RankChanges(before, self)
@@ -96,7 +94,6 @@ class Ranks:
         return changes
 
     def rank(self, key: NodeKey) -> int | None:
-        """The index of a key; None if it is not in the list."""
         at = bisect_left(self.keys, key)
         return at if at < len(self.keys) and self.keys[at] == key else None
 
@@ -130,7 +127,6 @@ class Members(Mapping[NodeKey, Member]):
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self._clients: frozenset[NodeKey] = frozenset()
-        """The members that count as clients."""
         self.decrypting_relays: frozenset[NodeKey] = frozenset()
         """The members that have to decrypt the packets that they relay."""
         self.rekeyed: frozenset[NodeKey] = frozenset()
@@ -148,25 +144,10 @@ class Members(Mapping[NodeKey, Member]):
         A subset of a larger table (`part_of`) takes the roles from that table, because all nodes must agree on them.
         """
         result = Members()
+        # The roles depend on the summary of the records, and the indexes depend on the roles.
         result._summarise_records(self, changed, part_of)
-        if part_of is None:
-            changed = {**changed, **result._role_changes(changed, self)}
-        added = [key for key, member in changed.items() if member is not None and key not in self._table]
-        removed = [key for key, member in changed.items() if member is None and key in self._table]
-        result._tracked = self._tracked.change(changed)
-        result._table = result._tracked.table
-        result._clients = _update_set(self._clients, changed, _is_client)
-        result.ranks = self.ranks.change(added, removed)
-        tables = changed, self._table, result._table
-        result._by_curve = _reindex(self._by_curve, lambda member: member.certified.curve, *tables)
-        result._by_wireguard = _reindex(self._by_wireguard, lambda member: member.certified.wireguard, *tables)
-        result._by_address = _reindex(self._by_address, lambda member: member.address, *tables)
-        if result.all_support_idle_epochs:
-            to_check = changed if self.all_support_idle_epochs else result._table
-            result.metered = _update_set(self.metered, to_check, _is_metered)
-        result._rings = self._rings
-        has_same_roles = result.ranks is self.ranks and result._clients is self._clients
-        result._rings_are_current = self._rings_are_current and has_same_roles
+        with_roles = {**changed, **result._role_changes(changed, self)} if part_of is None else changed
+        result._fill_indexes(self, with_roles)
         return result
 
     def _summarise_records(
@@ -175,15 +156,34 @@ class Members(Mapping[NodeKey, Member]):
         """In a new table, fill in the counts and sets that do not depend on `acts_as_client`."""
         old = [before._table[key] for key in changed if key in before._table]
         new = [member for member in changed.values() if member is not None]
-        self._possible_peers = before._possible_peers + _possible_peers(new) - _possible_peers(old)
-        self._protocols = before._protocols + _protocols(new) - _protocols(old)
+        self._possible_peers = before._possible_peers + sum(member.may_be_peer for member in new)
+        self._possible_peers -= sum(member.may_be_peer for member in old)
+        self._protocols = before._protocols + Counter(member.record.protocol for member in new)
+        self._protocols -= Counter(member.record.protocol for member in old)
         self._oldest_protocol = min((self if part_of is None else part_of)._protocols, default=VERSION)
         self._declared_clients = _update_set(before._declared_clients, changed, _declares_client)
         self.decrypting_relays = _update_set(before.decrypting_relays, changed, _must_decrypt)
         self.rekeyed = _update_set(before.rekeyed, changed, _is_rekeyed)
 
+    def _fill_indexes(self, before: Members, changed: Mapping[NodeKey, Member | None]) -> None:
+        """In a new table, fill in the members themselves, their indexes, and the sets that depend on their roles."""
+        self._tracked = before._tracked.change(changed)
+        self._table = self._tracked.table
+        old, new = before._table, self._table
+        added = [key for key, member in changed.items() if member is not None and key not in old]
+        removed = [key for key, member in changed.items() if member is None and key in old]
+        self.ranks = before.ranks.change(added, removed)
+        self._by_curve = _reindex(before._by_curve, lambda each: each.certified.curve, changed, old, new)
+        self._by_wireguard = _reindex(before._by_wireguard, lambda each: each.certified.wireguard, changed, old, new)
+        self._by_address = _reindex(before._by_address, lambda each: each.address, changed, old, new)
+        self._clients = _update_set(before._clients, changed, _is_client)
+        if self.all_support_idle_epochs:
+            to_check = changed if before.all_support_idle_epochs else new
+            self.metered = _update_set(before.metered, to_check, _is_metered)
+        has_same_roles = self.ranks is before.ranks and self._clients is before._clients
+        self._rings, self._rings_are_current = before._rings, before._rings_are_current and has_same_roles
+
     def changed_since(self, before: Members) -> set[NodeKey]:
-        """The members that were added, removed or changed since an earlier table."""
         return changed_keys(before._tracked, self._tracked)
 
     @property
@@ -270,7 +270,6 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def curves(self) -> Mapping[bytes, NodeKey]:
-        """CURVE key → member."""
         return self._by_curve
 
     @property
@@ -308,16 +307,8 @@ def _update_set(
     return before ^ toggled if toggled else before
 
 
-def _possible_peers(members: list[Member]) -> int:
-    return sum(member.may_be_peer for member in members)
-
-
 def _is_client(member: Member) -> bool:
     return member.role is not Role.PEER
-
-
-def _protocols(members: list[Member]) -> Counter[int]:
-    return Counter(member.record.protocol for member in members)
 
 
 def lacks_garbage_collection(member: Member) -> bool:

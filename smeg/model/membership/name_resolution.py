@@ -6,7 +6,7 @@ Members choose their names, aliases and device names, but not their ids, so ids 
 2. A name matches all that have it. From `MIN_ID_PREFIX` characters on, it also matches as an id prefix.
 3. A shorter text matches as an id prefix only if it is nobody's name.
 
-Callers refuse a text with several matches (`meanings`), using `ambiguous_name_error`.
+Under rules 2 and 3, only the matches with the lowest `rank` count. Callers refuse a text that still has several.
 """
 
 from __future__ import annotations
@@ -39,10 +39,9 @@ T_co = TypeVar("T_co", covariant=True)
 class Candidate(NamedTuple, Generic[T_co]):
     value: T_co
     id: str
-    """Empty if it has none. If only id prefixes are known, a longer text is compared in their length."""
+    """Empty if it has none. It may be a prefix, because a text is cut to the length of the longest stored id."""
     names: tuple[str, ...] = ()
     rank: int = 0
-    """Unless a text is an id, only the matches with the lowest rank count."""
 
 
 class NameResolver(Generic[T_co]):
@@ -63,13 +62,15 @@ class NameResolver(Generic[T_co]):
         return self._by_name.keys()
 
     def meanings(self, text: str) -> list[T_co]:
-        """The values of all candidates that match a text."""
         text = canonical(text)
         by_id, by_name = list(self._id_matches(text)), self._by_name.get(text, [])
-        if (by_id and len(text) >= SHORT_ID_LENGTH) or _WHOLE_ID.fullmatch(text):
+        is_long_id_prefix = bool(by_id) and len(text) >= SHORT_ID_LENGTH
+        if is_long_id_prefix or _WHOLE_ID.fullmatch(text):
             return [each.value for each in by_id]
-        competing_ids = [each for each in by_id if text not in each.names] if len(text) >= MIN_ID_PREFIX else []
-        found = [*by_name, *competing_ids] or by_id
+        if len(text) >= MIN_ID_PREFIX:
+            found = by_name + [each for each in by_id if text not in each.names]
+        else:
+            found = by_name or by_id
         rank = min((each.rank for each in found), default=0)
         return [each.value for each in found if each.rank == rank]
 

@@ -44,7 +44,6 @@ NOBODY: frozenset[NodeKey] = frozenset()
 
 
 def ring_positions(key: NodeKey) -> list[int]:
-    """The positions of a key on all rings."""
     return list(_POSITIONS.unpack(blake2b(key, digest_size=_POSITIONS.size, person=b"smeg-rings").digest()))
 
 
@@ -211,7 +210,6 @@ class Rings:
         return [*self.neighbouring_peers(key, skip), *self.clients_of(key, skip)]
 
     def neighbouring_peers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The peers among the `neighbours`."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
         own = self._indexes(key)[:FLOOD_RINGS]

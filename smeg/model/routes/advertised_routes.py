@@ -6,7 +6,8 @@ bridge must be a member of the mesh that it claims to cross, which `smeg.routing
 
 For load balancing (`load_balancing.py`), a prefix is split into 32 *parts* (hash buckets), and each route has a bit
 mask of the parts that it serves. A node's *position* in a mesh is the part that contains its address. In all functions,
-`into` is the mesh into which a route is advertised, and `by` its advertiser.
+`into` is the mesh into which a route is advertised, and `by` its advertiser. Errors, whose wording is released, say
+"way" for a route and "place" for a position.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ class Hop(Struct, frozen=True):
     """A bridge on a route."""
 
     mesh: str
-    """The mesh that the bridge crosses towards the prefix. Empty if the node itself originates the prefix."""
+    """The mesh that the bridge crosses towards the prefix. Empty if `is_origin`."""
     node: NodeKey
     near: int
     """The bridge's position in `mesh`."""
@@ -56,8 +57,12 @@ class Hop(Struct, frozen=True):
     mesh_name: str = ""
     signature: bytes = b""
 
+    @property
+    def is_origin(self) -> bool:
+        """Whether the node itself originates the prefix, so that it crosses no mesh."""
+        return not self.mesh
+
     def pack(self) -> bytes:
-        """The bytes on the wire: `HOP_BYTES` and the names."""
         return self._signed_fields() + self.signature
 
     def _signed_fields(self) -> bytes:
@@ -93,9 +98,9 @@ class Advertisement(Struct, frozen=True, weakref=True):
         return len(self.routes[0].hops)
 
     @property
-    def overlay(self) -> bool:
+    def leads_to_mesh(self) -> bool:
         """Whether the prefix is that of a mesh, and not a subnet or default route that a node originates."""
-        return bool(self.routes[0].hops[0].mesh)
+        return not self.routes[0].hops[0].is_origin
 
 
 Advertisements = Mapping[IPv6Network, Advertisement]
@@ -153,7 +158,8 @@ def _unpack_hop(raw: bytes, at: int) -> tuple[Hop, int]:
     if end > len(raw):
         raise RemoteError("malformed", "the hop is cut short")
     mesh_id = "" if mesh == _NO_MESH else base32(mesh)
-    return Hop(mesh_id, NodeKey(node), near, far, weight, mask, name, mesh_name, raw[at:end]), end
+    hop = Hop(mesh_id, NodeKey(node), near, far, weight, mask, name=name, mesh_name=mesh_name, signature=raw[at:end])
+    return hop, end
 
 
 def _pack_text(text: str) -> bytes:
@@ -178,7 +184,7 @@ def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
     for route in advertisement.routes:
         if route.hops[-1].node != by:
             raise RemoteError("forged-way", "the route is advertised by another node")
-        is_same_kind = bool(route.hops[0].mesh) == advertisement.overlay
+        is_same_kind = route.hops[0].is_origin == advertisement.routes[0].hops[0].is_origin
         if len(route.hops) != advertisement.length or not is_same_kind or route.mask & served_parts:
             raise RemoteError("forged-way", "the routes of the advertisement differ in length or kind, or share a part")
         served_parts |= route.mask
@@ -188,16 +194,17 @@ def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
 def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed: GrantLookup) -> None:
     """Raise `RemoteError` unless every hop is by a proven member, and the certificates allow the prefix. A route into
     another mesh needs no permission, because its hops prove that it leads there."""
+    needs_permission = not advertisement.leads_to_mesh
     for route in advertisement.routes:
-        hop_members = memberships(route, into)
-        if any(allowed(*membership) is None for membership in hop_members):
+        hop_grants = [allowed(mesh, node) for mesh, node in memberships(route, into)]
+        origin_grant = hop_grants[0]
+        if origin_grant is None or None in hop_grants:
             raise RemoteError("unproven-way", "the hop is by a node that does not prove to be in that mesh")
-        origin_grant = allowed(*hop_members[0]) if not advertisement.overlay else None
-        if origin_grant is not None and not may_advertise(origin_grant, advertisement.prefix):
+        if needs_permission and not may_advertise(origin_grant, advertisement.prefix):
             what = f"{advertisement.prefix} is not within what the certificate of its origin allows"
             raise RemoteError("not-allowed", what)
     grant = allowed(into, by)
-    if grant is None or not (advertisement.overlay or may_advertise(grant, advertisement.prefix)):
+    if grant is None or (needs_permission and not may_advertise(grant, advertisement.prefix)):
         raise RemoteError("not-allowed", f"{advertisement.prefix} is not within what its certificate allows")
 
 
@@ -210,7 +217,8 @@ def may_advertise(grant: Grant, prefix: IPv6Network) -> bool:
 
 def memberships(route: AdvertisedRoute, into: str) -> list[tuple[str, NodeKey]]:
     """For each hop, the mesh of which its bridge has to be a member, and the bridge."""
-    return [(hop.mesh or mesh, hop.node) for hop, mesh in zip(route.hops, _entered_meshes(route, into), strict=True)]
+    hops = zip(route.hops, _entered_meshes(route, into), strict=True)
+    return [(entered if hop.is_origin else hop.mesh, hop.node) for hop, entered in hops]
 
 
 def _entered_meshes(route: AdvertisedRoute, into: str) -> list[str]:
@@ -220,10 +228,11 @@ def _entered_meshes(route: AdvertisedRoute, into: str) -> list[str]:
 
 def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
     first, entered = route.hops[0], _entered_meshes(route, into)
-    crossed = [hop.mesh for hop in route.hops if hop.mesh] + [into]
-    if len(set(crossed)) < len(crossed) or "" in entered:
+    crossed = [hop.mesh for hop in route.hops if not hop.is_origin] + [into]
+    restarts_at_origin = any(hop.is_origin for hop in route.hops[1:])
+    if len(set(crossed)) < len(crossed) or restarts_at_origin:
         raise RemoteError("looping-way", "the route crosses a mesh twice")
-    if first.mesh and prefix != overlay_prefix(first.mesh):
+    if not first.is_origin and prefix != overlay_prefix(first.mesh):
         raise RemoteError("forged-way", f"{prefix} is not the prefix of the mesh where its route ends")
     before, mask = b"", ALL_PARTS
     for hop, mesh in zip(route.hops, entered, strict=True):

@@ -1,7 +1,8 @@
 """Prevents routing loops among exit nodes that send their traffic through other exit nodes.
 
-Such an exit publishes its `ExitChain` in an annex. The chain depends on configuration alone, not on liveness, so all
-exits converge on the same result, even after concurrent commands or a partition. Two rules prevent loops:
+Such an exit publishes its `ExitChain` in an annex, a signed document that it gossips under `LABEL`. The chain depends
+on configuration alone, not on liveness, so all exits converge on the same result, even after concurrent commands or a
+partition. Two rules prevent loops:
 
 1. An exit never uses an exit whose chain contains it.
 2. An exit that may use any exit never uses one whose chain is *open* (ends in "any"), which might choose it in turn.
@@ -19,7 +20,6 @@ from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 
 LABEL = "exit-chain"
-"""The label of the annex."""
 MAX_CHAIN = 16
 """Exits in a chain. An exit with a chain of this length may hide a loop, so no other exit uses it."""
 _NODE_ID = re.compile(r"[a-z2-7]{52}")

@@ -9,7 +9,7 @@ GOSSIP_DSCP = 3
 """The code point (DSCP, RFC 2474) in the packets of gossip connections. ZeroMQ cannot set a firewall mark, so packet
 filters of this host recognise the connections by it. It is in the pool for local use, and requests no priority."""
 DNS_PORT = 5383
-"""The port at which the daemon gets the DNS queries of an exit's users, of devices and of containers."""
+"""The daemon's own DNS listener. nftables redirects port 53 to it for an exit's users, devices and containers."""
 CONTAINER_DNS = IPv4Address("169.254.53.53")
 """The DNS server address that containers are configured with. No interface has this address, so the same setting fits
 every host and bridge, and DNS servers that listen on bridge addresses are not intercepted."""
@@ -18,7 +18,7 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 NO_ANSWER = "exit-no-answer"
 """The problem code for an exit that does not work."""
 ANY_EXIT_USE = "*"
-"""The wildcard for `ExitOverride.turned_off`, because a command cannot see the next daemon's `exitUse`."""
+"""The wildcard for `ExitOverride.turned_off`. It is written while no daemon runs, when `exitUse` is not known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +38,9 @@ class ExitOverride:
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970. The daemon sets it to 0 when that time has come."""
     turned_off: str = ""
-    """The value of the key `exitUse` that `exit off` has overridden, or `ANY_EXIT_USE`. Other values still apply."""
+    """The value of the configuration key `exitUse` that `exit off` has suspended, so that editing the key turns the
+    exit on again. Empty if none is suspended, and `ANY_EXIT_USE` if every value is."""
 
     @property
     def use_now(self) -> bool | None:
-        """Like `use`, but False during a pause."""
         return False if self.paused_until else self.use

@@ -47,7 +47,6 @@ weights still get their shares to within a few hundredths."""
 
 
 def part_of(address: IPv6Address) -> int:
-    """The part of its mesh in which an address lies."""
     return address.packed[OVERLAY_BITS // 8] >> (8 - PART_BITS)
 
 

@@ -1,4 +1,7 @@
-"""Holds, edits and serialises the subnets that `smeg-cli share` has configured on this node, a subnet router."""
+"""Holds, edits and serialises the subnets that `smeg-cli share` has configured on this node, a subnet router.
+
+A subnet's *site* is the name of its location, which tells apart two offices that use the same addresses.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from smeg.compat.keywords import with_former_keyword
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import parse_unmapped
-from smeg.model.routes.shares import MAX_SHARES, Share, check_shareable, read_shares
+from smeg.model.routes.shares import MAX_SHARES, NO_RANGE, Share, check_shareable, read_shares
 from smeg.replacing import replace
 
 
@@ -26,7 +29,7 @@ class LocalShares:
     both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
     """The subnets whose hosts may initiate connections into the meshes."""
 
-    def shared(self, asked: ShareRequest) -> LocalShares:
+    def with_share(self, asked: ShareRequest) -> LocalShares:
         """Return a copy with the subnet of a `share` request added or replaced. Raises `LocalError`."""
         network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)
@@ -34,16 +37,17 @@ class LocalShares:
             hint = "end one with `smeg-cli unshare`, or share a wider subnet"
             raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} subnets", hint)
         check_shareable(network, site)
-        mapped_subnet = _read_range(asked["range"], network) if asked.get("range") else 0
+        mapped_subnet = _read_range(asked["range"], network) if asked.get("range") else NO_RANGE
         if asked.get("both_ways") is True:
             others = replace(others, both_ways=others.both_ways | {network})
         if isinstance(network, IPv6Network):
             return replace(others, ipv6={**others.ipv6, network: translated})
         share = Share(network, site, mapped_subnet, translated)
+        # Repeating a request keeps the order, so that the result compares equal.
         return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
 
     @with_former_keyword("asked", "text")
-    def unshared(self, text: str | Mapping[str, object]) -> LocalShares:
+    def without_share(self, text: str | Mapping[str, object]) -> LocalShares:
         """Return a copy without this subnet. Callers written for release 1.2 pass the whole `unshare` request. Raises
         `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(text if isinstance(text, str) else str(text.get("network", "")))

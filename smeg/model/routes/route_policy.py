@@ -54,7 +54,6 @@ class MeshPolicy:
     """The address that the user has chosen for this node. Only its last two octets count."""
 
     def accepts_exit(self, node: str, name: str = "") -> bool:
-        """Whether this node is configured to use the exit with this id and name."""
         return self.accept_defaults and (not self.exit or matches_exit(self.exit, node, name))
 
 
@@ -69,13 +68,13 @@ def matches_exit(text: str, node: str, name: str) -> bool:
 @dataclass(frozen=True, slots=True)
 class RoutePolicy:
     behind: frozenset[IPv6Network] = frozenset()
-    """The IPv6 prefixes that this node originates. An exit has the default route."""
+    """The IPv6 prefixes that lie behind this node, and that it originates. For an exit, they include `::/0`."""
     weight: int = 1
     """The share of the traffic that this node gets among redundant bridges and exits, relative to their weights."""
     shard_bits: int = 0
     """A prefix for which there are several exits is split into `2**shard_bits` subnets for load balancing."""
     probed: bool = False
-    """Whether this node advertises its prefixes only while a health check through them succeeds."""
+    """Whether this node probes its prefixes with a health check, and advertises them only while that succeeds."""
     general: MeshPolicy = MeshPolicy()
     meshes: Mapping[str, MeshPolicy] = field(default_factory=dict)
     """The policies of single meshes, by name or id, where they differ from `general`."""
@@ -103,7 +102,6 @@ class RoutePolicy:
 
     @property
     def forwards_for_others(self) -> bool:
-        """Whether this node is an exit, a subnet router or a bridge."""
         policies = self.general, *self.meshes.values()
         return bool(self.behind or self.shares) or any(policy.bridge for policy in policies)
 
@@ -118,7 +116,6 @@ class RoutePolicy:
 
     @property
     def uses_exit(self) -> bool:
-        """Whether this node may use an exit in any mesh."""
         accepts = any(each.accept_defaults for each in (self.general, *self.meshes.values()))
         return accepts and (self.chains_exits or not self.is_exit)
 

@@ -1,9 +1,9 @@
-"""Serialises the IPv4 subnets that subnet routers share, allocates their mapped subnets, and chooses routes to them.
+"""Serialises the IPv4 subnets that subnet routers share, allocates their NAT ranges, and chooses routes to them.
 
-A member lists its shared subnets (`Share`) in an annex. Two offices often use the same subnet, so each subnet of up to
-256 addresses also gets a *mapped subnet* (1:1 NAT; `range` in the annex and in this code): an equally large block of
-the mesh's own IPv4 network. With the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20 in that one office. The
-user can also choose the range, for a subnet of any size.
+A member lists its shared subnets (`Share`) in an annex, a signed document that it gossips under `LABEL`. Two offices
+often use the same subnet, so each subnet of up to 256 addresses also gets a *range* for 1:1 NAT: an equally large block
+of the mesh's own IPv4 network. With the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20 in that one office.
+The user can also choose the range, for a subnet of any size.
 
 A *site* names the location of a subnet. Members that share the same subnet at the same site have the same range, and
 fail over to each other. By default each member is a site of its own.
@@ -22,23 +22,22 @@ from msgspec import Struct
 
 from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label
 from smeg.documents.annex_readers import reads_json
-from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices.numbers import has_numbered_devices
-from smeg.model.membership.annex_table import annexes_with_label
+from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 LABEL = "shares"
-"""The label of the annex."""
 MAX_SHARES = 32
 """Shared subnets per member."""
 MIN_PREFIX_LENGTH = 8
 MIN_AUTO_RANGE_LENGTH = 24
 """The shortest prefix of a subnet that is given a range automatically."""
+NO_RANGE = 0
 FIRST_RANGE = 128
 """The third octet of the first range. Lower addresses are for members."""
 LAST_RANGE = 191
@@ -48,12 +47,10 @@ _RANGE_COUNT = LAST_RANGE - FIRST_RANGE + 1
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """A subnet that a member routes."""
-
     network: IPv4Network
     site: str
     """A DNS label."""
-    range: Range = 0
+    range: Range = NO_RANGE
     translated: bool = True
     """Whether the member masquerades the addresses of others, so that the subnet needs no route back to the mesh."""
     both_ways: bool = False
@@ -66,20 +63,19 @@ class Share:
         return self.site, self.network
 
     def fields(self) -> dict[str, object]:
-        mapped_subnet = self.range if isinstance(self.range, int) else str(self.range)
+        range_ = self.range if isinstance(self.range, int) else str(self.range)
+        fields = {"network": str(self.network), "site": self.site, "range": range_}
         optional = {"both_ways": True} if self.both_ways else {}
-        fields = {"network": str(self.network), "site": self.site, "range": mapped_subnet}
         return {**fields, "translated": self.translated, **optional}
 
 
 Range = int | IPv4Network
-"""A network that the user has chosen, or the third octet of a range in the mesh's own network. 0 stands for none."""
+"""A network that the user has chosen, the third octet of an automatic range in the mesh's network, or `NO_RANGE`."""
 Location = tuple[str, IPv4Network]
 """A site, and a network there."""
 
 
 def body(shares: Iterable[Share]) -> bytes:
-    """The body of the annex."""
     return orjson.dumps([share.fields() for share in shares])
 
 
@@ -93,7 +89,6 @@ class _ShareFields(Struct):
 
 @reads_json(LABEL, list[_ShareFields], otherwise=())
 def read_body(listed: list[_ShareFields]) -> tuple[Share, ...]:
-    """The inverse of `body`."""
     return _parse_shares(listed)
 
 
@@ -109,8 +104,8 @@ def _parse_shares(listed: list[_ShareFields]) -> tuple[Share, ...]:
 
 
 def _parse_share(fields: _ShareFields) -> Share:
-    mapped_subnet = IPv4Network(fields.range) if isinstance(fields.range, str) else fields.range
-    share = Share(IPv4Network(fields.network), fields.site, mapped_subnet, fields.translated, fields.both_ways)
+    range_ = IPv4Network(fields.range) if isinstance(fields.range, str) else fields.range
+    share = Share(IPv4Network(fields.network), fields.site, range_, fields.translated, fields.both_ways)
     if share.network.prefixlen < MIN_PREFIX_LENGTH or not is_label(share.site) or not _has_valid_range(share):
         raise ValueError("this is no shared network")
     return share
@@ -119,22 +114,19 @@ def _parse_share(fields: _ShareFields) -> Share:
 def _has_valid_range(share: Share) -> bool:
     if isinstance(share.range, IPv4Network):
         return share.range.prefixlen == share.network.prefixlen
-    return not share.range or (
-        FIRST_RANGE <= share.range <= LAST_RANGE and share.network.prefixlen >= MIN_AUTO_RANGE_LENGTH
-    )
+    is_valid_automatic = FIRST_RANGE <= share.range <= LAST_RANGE and share.network.prefixlen >= MIN_AUTO_RANGE_LENGTH
+    return share.range == NO_RANGE or is_valid_automatic
 
 
 def check_shareable(network: IPv4Network | IPv6Network, site: str) -> None:
     """Raises `LocalError` (`bad-argument`) if the subnet is too wide, or the site is no DNS label."""
     if network.prefixlen < MIN_PREFIX_LENGTH:
         hint = "to carry the internet traffic of others, run `smeg-cli exit offer`"
-        raise LocalError(
-            "bad-argument", f"{network} is too wide; the widest shared subnet is a /{MIN_PREFIX_LENGTH}", hint
-        )
+        message = f"{network} is too wide; the widest shared subnet is a /{MIN_PREFIX_LENGTH}"
+        raise LocalError("bad-argument", message, hint)
     if not is_label(site):
-        raise LocalError(
-            "bad-argument", f"the site {site[:60]!r} is not {LABEL_RULE}{did_you_mean(site)}", "choose another name"
-        )
+        message = f"the site {site[:60]!r} is not {LABEL_RULE}{did_you_mean(site)}"
+        raise LocalError("bad-argument", message, "choose another name")
 
 
 def may_share(grant: Grant, share: Share) -> bool:
@@ -143,7 +135,7 @@ def may_share(grant: Grant, share: Share) -> bool:
     return all(any(map(network.subnet_of, grant.prefixes)) for network in map(ipv4.mapped, networks))
 
 
-def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
+def is_ipv4_wanted(members: Members, annexes: Annexes) -> bool:
     """Whether all members need IPv4 addresses, because a device has one, or because a member that may share networks
     has published the annex. An empty list there only asks for IPv4."""
     if has_numbered_devices(members, annexes):
@@ -153,13 +145,10 @@ def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Anne
 
 
 def may_ask_for_ipv4(grant: Grant) -> bool:
-    """Whether a certificate allows its holder to share any IPv4 network."""
     return any(prefix.overlaps(ipv4.ALL_IPV4) for prefix in grant.prefixes)
 
 
-def allowed_shares(
-    members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
-) -> dict[NodeKey, tuple[Share, ...]]:
+def allowed_shares(members: Members, annexes: Annexes) -> dict[NodeKey, tuple[Share, ...]]:
     """The subnets that each member shares, as far as its certificate allows them."""
     found: dict[NodeKey, tuple[Share, ...]] = {}
     for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
@@ -181,7 +170,7 @@ def routable_shares(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> t
 def range_holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
     """The site and network that has each range. In a conflict the longest holder wins, then the lower key."""
     found: dict[Range, Location] = {}
-    in_key_order = (share for node in sorted(shared) for share in shared[node] if share.range)
+    in_key_order = (share for node in sorted(shared) for share in shared[node] if share.range != NO_RANGE)
     for share in sorted(in_key_order, key=lambda share: -share.held_for):
         found.setdefault(share.range, share.location)
     return found
@@ -202,8 +191,8 @@ def allocate_ranges(
         if isinstance(share.range, IPv4Network):
             found.append(share)
             continue
-        number = ranges.get(share.location, 0)
-        if not number and share.network.prefixlen >= MIN_AUTO_RANGE_LENGTH:
+        number = ranges.get(share.location, NO_RANGE)
+        if number == NO_RANGE and share.network.prefixlen >= MIN_AUTO_RANGE_LENGTH:
             number = _free_range(share, {*taken, *lost}) or _free_range(share, taken)
             taken.add(number)
         found.append(replace(share, range=number))
@@ -211,7 +200,7 @@ def allocate_ranges(
 
 
 def _free_range(share: Share, taken: Container[Range]) -> int:
-    """The first free range of a sequence that follows from the site and the network. 0 if there is none.
+    """The first free range of a sequence that follows from the site and the network, or else `NO_RANGE`.
 
     Two sites that take the same range at the same moment both yield, so their sequences must diverge.
     """
@@ -219,14 +208,14 @@ def _free_range(share: Share, taken: Container[Range]) -> int:
     first = blake2b(name, digest_size=1, person=b"smeg-ipv4-range").digest()[0]
     candidates = (first, *blake2b(name, person=b"smeg-ipv4-range").digest(), *range(_RANGE_COUNT))
     sequence = (FIRST_RANGE + each % _RANGE_COUNT for each in candidates)
-    return next((number for number in sequence if number not in taken), 0)
+    return next((number for number in sequence if number not in taken), NO_RANGE)
 
 
 def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
-    """The mapped subnet of a share, if any. `mesh` is the mesh's IPv4 network."""
+    """A share's range as a network, if it has one. `mesh` is the mesh's IPv4 network."""
     if isinstance(share.range, IPv4Network):
         return share.range
-    if not share.range:
+    if share.range == NO_RANGE:
         return None
     start = int(mesh.network_address) + (share.range << 8)
     return IPv4Network((start + (int(share.network.network_address) & 0xFF), share.network.prefixlen))
@@ -239,7 +228,7 @@ def member_and_device_networks(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Netw
 
 
 def first_sites(shared: Mapping[NodeKey, Collection[Share]]) -> dict[IPv4Network, str]:
-    """For each subnet, the site to which its real (unmapped) addresses lead: the first in alphabetical order."""
+    """For each subnet, the site to which its real addresses lead: the first in alphabetical order."""
     found: dict[IPv4Network, str] = {}
     for each in (share for of_member in shared.values() for share in of_member):
         found[each.network] = min(each.site, found.get(each.network, each.site))
@@ -281,17 +270,17 @@ def _routers(
     mesh: IPv4Network, own: NodeKey, shared: Mapping[NodeKey, Collection[Share]]
 ) -> dict[IPv4Network, dict[NodeKey, Share]]:
     """For each prefix that `own` does not share itself: its routers, each with its `Share`."""
-    ranges = range_holders(shared)
+    holders, first_site = range_holders(shared), first_sites(shared)
     routers: dict[IPv4Network, dict[NodeKey, Share]] = {}
-    first_site = first_sites(shared)
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
-            if mapped_subnet := held_range(mesh, share, ranges):
-                routers.setdefault(mapped_subnet, {})[node] = share
-            if first_site[share.network] == share.site and share.network not in ranges:
+            if range_ := held_range(mesh, share, holders):
+                routers.setdefault(range_, {})[node] = share
+            # A range that a user has chosen takes precedence over a real subnet with the same prefix.
+            if first_site[share.network] == share.site and share.network not in holders:
                 routers.setdefault(share.network, {})[node] = share
     for share in shared.get(own, ()):
         routers.pop(share.network, None)
-        if mapped_subnet := range_of(mesh, share):
-            routers.pop(mapped_subnet, None)
+        if range_ := range_of(mesh, share):
+            routers.pop(range_, None)
     return routers

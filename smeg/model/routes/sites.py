@@ -16,7 +16,6 @@ from smeg.model.settings.dns_records import SubnetHost
 
 class Sites(Struct, frozen=True):
     ranges: Mapping[Location, IPv4Network]
-    """The range of each shared subnet that has one."""
     first_sites: Mapping[IPv4Network, str]
     """The site to which the real addresses of each shared subnet lead."""
 

@@ -1,7 +1,8 @@
-"""Serialises the annex that says which configured prefixes (*offers*) a member is not advertising now, and why.
+"""Serialises which configured prefixes (*offers*) a member is not advertising now, and why.
 
-With it, `status` on other nodes can explain a missing route. IPv4 subnets are IPv4-mapped prefixes, and `::/0` stands
-for the exit node. An exit node that is listed but still advertised is degraded, and is used only as a last resort.
+The list is an annex, a signed document that the member gossips under `LABEL`. With it, `status` on other nodes can
+explain a missing route. IPv4 subnets are IPv4-mapped prefixes, and `::/0` stands for the exit node. An exit node that
+is listed but still advertised is degraded, and is used only as a last resort.
 """
 
 from __future__ import annotations
@@ -14,18 +15,16 @@ import orjson
 from msgspec import Struct
 
 from smeg.documents.annex_readers import reads_json
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
-from smeg.model.membership.annex_table import annexes_with_label
+from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.text_decoding import short_line
 
 LABEL = "withheld"
-"""The label of the annex."""
 MAX_OFFERS = 48
-"""Offers in the annex. The exit is always among them."""
+"""Offers in the annex. A withheld exit is never cut off, because `::/0` sorts first."""
 MAX_REASON_CHARACTERS = 200
 Withheld = Mapping[IPv6Network, str]
 """The reason for each offer, as a clause in which "it" is the member."""
@@ -46,7 +45,7 @@ class _OffersWithReason(Struct):
 
 @reads_json(LABEL, list[_OffersWithReason], otherwise={})
 def read_body(groups: list[_OffersWithReason]) -> Withheld:
-    """The inverse of `body`."""
+    """The inverse of `body`. Drops IPv6 zone ids (`%eth0`), in which the sender could hide any text."""
     entries = ((network, group.reason) for group in groups for network in group.networks)
     return {ipv4.read(network.partition("%")[0]): _sanitised(why) for network, why in islice(entries, MAX_OFFERS)}
 
@@ -55,7 +54,7 @@ def _sanitised(reason: str) -> str:
     return short_line(reason, MAX_REASON_CHARACTERS) or "it has given no reason"
 
 
-def withheld_offers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, Withheld]:
+def withheld_offers(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
     """The offers that each member withholds, as far as its certificate allows them."""
     found: dict[NodeKey, Withheld] = {}
     for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):

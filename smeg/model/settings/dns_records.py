@@ -81,7 +81,6 @@ class DnsRecord(Struct, frozen=True):
 
     @property
     def base(self) -> str:
-        """The name without its wildcard."""
         return self.key.removeprefix(WILDCARD).removesuffix(".")
 
 
@@ -95,7 +94,7 @@ class DnsRecords:
         return {key: each for key, each in self.by_key.items() if "." not in key}
 
     @cached_property
-    def outside(self) -> list[DnsRecord]:
+    def external(self) -> list[DnsRecord]:
         return [each for each in self.by_key.values() if each.is_external]
 
     @cached_property
@@ -105,16 +104,17 @@ class DnsRecords:
 
     def external_domains(self) -> list[str]:
         """The distinct external domains, whose number is limited. `a.example.org` and `b.example.org` count as one."""
-        return outermost(map(_counted_domain, self.outside))
+        return outermost(map(_counted_domain, self.external))
 
     def covering(self, key: str) -> DnsRecord | None:
-        """The record with this key, or else the closest wildcard or split DNS domain above it."""
+        """The record with this key, or else the closest wildcard or split DNS domain above it. The `*` of a wildcard
+        stands for any number of labels, but none of them may be reserved."""
         if key in self.by_key:
             return self.by_key[key]
         may_match_wildcard = True
         for name in with_parents(key):
             label, _, parent = name.partition(".")
-            may_match_wildcard = may_match_wildcard and "_" not in label and not _SUBNET_HOST_LABEL.fullmatch(label)
+            may_match_wildcard = may_match_wildcard and not _is_reserved(label)
             if may_match_wildcard and WILDCARD + parent in self.by_key:
                 return self.by_key[WILDCARD + parent]
             if parent in self.by_key and self.by_key[parent].is_forwarded:
@@ -131,6 +131,11 @@ class DnsRecords:
         if label in self.labels:
             hint = f"choose another name, or run `smeg-cli name remove {mesh_name} {label}` on an admin"
             raise LocalError(code, f"in {mesh_name}, {label} is already a DNS record", hint)
+
+
+def _is_reserved(label: str) -> bool:
+    """Whether a label has a meaning of its own, like `_acme-challenge` (RFC 8552) or `192-168-1-20`."""
+    return "_" in label or _SUBNET_HOST_LABEL.fullmatch(label) is not None
 
 
 def _counted_domain(record: DnsRecord) -> str:

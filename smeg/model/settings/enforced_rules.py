@@ -1,9 +1,13 @@
-"""Serialises the annex in which a member reports the version of the access rules that it enforces, or why it cannot."""
+"""Serialises a member's report of the version of the access rules that it enforces, or of why it cannot.
+
+The report is an annex, a signed document that the member gossips under `LABEL`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import Enum, auto
+from typing import NamedTuple
 
 import orjson
 from msgspec import Struct
@@ -21,7 +25,6 @@ from smeg.text_decoding import short_line
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
 LABEL = "rules"
-"""The label of the annex."""
 MAX_PROBLEM_CHARACTERS = 200
 
 
@@ -42,38 +45,44 @@ _FALLBACK_PROBLEMS = {
     FallbackPolicy.EARLIER_RULES: (ACL_OUTDATED, "still enforces earlier rules"),
     FallbackPolicy.UNKNOWN: (ACL_FAILED_OPEN, "may allow all members"),
 }
-"""The problem kind, and the phrase for its message."""
 
 
 def enforcement_problems(version: int, error: str, fallback: FallbackPolicy) -> list[Problem]:
-    """The problem to report if loading the rules of this `version` has failed with `error`. Version 0 means that the
-    mesh has no rules, so a host that allows everybody has no problem."""
-    if not error or (not version and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)):
+    """The problem to report if loading this `version` of the rules (0 if there are none) has failed with `error`."""
+    is_rightly_open = version == 0 and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)
+    if not error or is_rightly_open:
         return []
     kind, state = _FALLBACK_PROBLEMS[fallback]
     failed = "load the mesh's access rules" if version else "change its nftables table"
     return [kind.problem(f"this host {state}, because it cannot {failed}: {error}", nft_remedy(error))]
 
 
-def body(version: int, problem: str) -> bytes:
-    """The body of the annex. Empty if the mesh has no rules and the host has no problem."""
+def encode_report(version: int, problem: str) -> bytes:
+    """The annex body. Empty if the mesh has no rules and the host has no problem."""
     if problem:
         return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS]})
     return orjson.dumps({"version": version}) if version else b""
 
 
-class _Report(Struct, frozen=True):
+class Report(NamedTuple):
+    version: int = 0
+    """The version that the member enforces; 0 if it has a problem, or reports nothing."""
+    problem: str = ""
+
+
+class _ReportFields(Struct):
     version: int = 0
     problem: str = ""
 
 
-@reads_json(LABEL, _Report, otherwise=(0, ""))
-def _read(report: _Report) -> tuple[int, str]:
-    return (report.version, "") if report.version else (0, short_line(report.problem, MAX_PROBLEM_CHARACTERS))
+@reads_json(LABEL, _ReportFields, otherwise=Report())
+def _read(fields: _ReportFields) -> Report:
+    if fields.version:
+        return Report(fields.version)
+    return Report(problem=short_line(fields.problem, MAX_PROBLEM_CHARACTERS))
 
 
-def read_body(annexes: Mapping[str, Annex]) -> tuple[int, str]:
-    """The version that a member enforces, and its problem. 0 and empty if it says neither."""
+def read_report(annexes: Mapping[str, Annex]) -> Report:
     return _read(annexes[LABEL].body if LABEL in annexes else b"")
 
 

@@ -1,7 +1,8 @@
 """Merges the versions of a mesh-wide setting: a multi-value register (CRDT) with a last-writer-wins tie-break.
 
 1. Only *changes* by admins compete. Release 1.2 simply takes the highest number, so a daemon re-signs the winner
-   under a higher number. Such a *copy* stands for its original change.
+   under a higher number. Such a *copy* stands for its original change. It is *void* if the removal of an admin has
+   undone that change.
 2. A *trial* (a commit-confirmed change) that has timed out is ignored, as if it had never been signed.
 3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
 4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses.
@@ -25,14 +26,12 @@ from smeg.model.settings.setting_versions import Version, join_vector, read_vers
 from smeg.replacing import replace
 
 NamedChange = tuple[str, ChangeId]
-"""The name of a setting, and one of its changes."""
 
 
 class SettingsClock(Struct, frozen=True):
     """The inputs of the merge that depend on this host's clock, from `smeg.membership.setting_timers`."""
 
     expired_trials: frozenset[NamedChange] = frozenset()
-    """Trials that have timed out."""
     in_future: frozenset[NamedChange] = frozenset()
     """Changes that were dated in the future when they arrived."""
     is_checked: bool = False
@@ -57,21 +56,27 @@ class ChangeVersion(Struct, frozen=True):
 
 
 class MergedState:
-    """The state of one setting. `settings` are its versions, the highest number first."""
+    """The state of one setting. `settings` are its signed versions, the highest number first, and `versions` are the
+    same, each with the change that it stands for and with the version vector of its signer."""
 
     def __init__(
-        self, name: str, settings: Sequence[Setting], removals: Collection[AdminChange], clock: SettingsClock
+        self,
+        name: str,
+        settings: Sequence[Setting],
+        removals: Collection[AdminChange],
+        clock: SettingsClock,
+        assumed_verdicts: dict[ChangeId, bool] | None = None,
     ) -> None:
         self.name = name
         self.settings = settings
         self._removals = removals
         self._clock = clock
+        self._assumed_verdicts = assumed_verdicts
 
     def with_checked_times(self, in_future: dict[ChangeId, bool]) -> MergedState:
         """Preview the state after admins have signed which changes were `in_future`, ignoring this host's clock."""
-        other = MergedState(self.name, self.settings, self._removals, replace(self._clock, in_future=frozenset()))
-        other.in_future = in_future
-        return other
+        clock = replace(self._clock, in_future=frozenset())
+        return MergedState(self.name, self.settings, self._removals, clock, assumed_verdicts=in_future)
 
     def without_trials(self) -> MergedState:
         """Preview the state after all current trials have timed out."""
@@ -85,7 +90,6 @@ class MergedState:
 
     @property
     def highest_number(self) -> int:
-        """The highest number that was signed; 0 if there is none."""
         return self.settings[0].version if self.settings else 0
 
     @cached_property
@@ -107,6 +111,8 @@ class MergedState:
     @cached_property
     def in_future(self) -> dict[ChangeId, bool]:
         """Admins' signed verdicts on whether a change was dated in the future. One positive verdict suffices."""
+        if self._assumed_verdicts is not None:
+            return self._assumed_verdicts
         contexts = (each.setting.causal_context for each in self.versions if each.setting.causal_context is not None)
         verdicts = sorted(verdict for each in contexts for verdict in each.in_future.items())  # True sorts last.
         return {id_: is_in_future for id_, is_in_future in verdicts if id_ in self.changes}
@@ -133,7 +139,8 @@ class MergedState:
     def _rank(self, version: ChangeVersion) -> tuple[bool, int, int, bytes]:
         """The last-writer-wins order: the greatest value wins."""
         change = version.change
-        is_in_future = self.in_future.get(change.id, (self.name, change.id) in self._clock.in_future)
+        own_verdict = (self.name, change.id) in self._clock.in_future
+        is_in_future = self.in_future.get(change.id, own_verdict)
         return not is_in_future, change.at, change.number, change.hash
 
     @property
@@ -161,18 +168,19 @@ class MergedState:
         """The highest version number that was signed concurrently with the current or an earlier winner. Up to it, one
         number may denote different values for different admins."""
         contexts = (each.causal_context for each in self.settings if each.causal_context is not None)
-        numbers = [each.last_conflicting_number for each in contexts]
-        numbers += [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
-        return max(numbers, default=0)
+        recorded_earlier = [each.last_conflicting_number for each in contexts]
+        conflicting = [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
+        return max(recorded_earlier + conflicting, default=0)
 
     def _is_concurrent_with_winner(self, version: Version) -> bool:
+        """Whether a version was signed neither after the winning change nor before it."""
         if self.winner is None:
             return False
         winning = self.winner.change
-        if version.change_id == winning.id or has_seen(version.signer_vector, winning.id):
-            return False
+        is_winner_or_later = version.change_id == winning.id or has_seen(version.signer_vector, winning.id)
         is_superseded = version.change is None or has_seen(winning.seen, version.change.id)
-        return version.number >= winning.number or not is_superseded
+        is_earlier = version.number < winning.number and is_superseded
+        return not is_winner_or_later and not is_earlier
 
     @property
     def is_legacy_compatible(self) -> bool:
@@ -185,7 +193,6 @@ class MergedState:
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
-    """The merged state of each setting, by name."""
     listed = list(documents)
     removals = [each for each in listed if isinstance(each, AdminChange) and not each.appoints]
     return {name: MergedState(name, each, removals, clock) for name, each in complete_versions(listed).items()}

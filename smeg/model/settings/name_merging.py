@@ -121,7 +121,6 @@ def pack(writes: Mapping[str, RecordWrite]) -> bytes:
 
 @lru_cache(maxsize=16)
 def unpack(value: bytes) -> Mapping[str, RecordWrite] | None:
-    """The writes in a version, by key. None if the version cannot be read."""
     try:
         content = msgspec.convert(parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)), _Value)
         targets = [read_target(each) for each in content.targets]

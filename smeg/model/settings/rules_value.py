@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import zlib
+from contextlib import suppress
 from functools import lru_cache
 from hashlib import blake2b
 
@@ -44,13 +45,11 @@ def summary(setting: Setting) -> Summary:
 
 @lru_cache(maxsize=256)
 def _summary_of_rules(value: bytes) -> Summary:
-    try:
+    with suppress(zlib.error, ValueError, TypeError):
         content = parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED))
         match content:
             case {"text": str(text), "names": dict(names), "until": int(until)}:
                 rules = orjson.dumps([_VERSION_COMMENT.sub("", text), names], option=orjson.OPT_SORT_KEYS)
                 return Summary(blake2b(rules).digest(), end_of_trial(until))
-    except (zlib.error, ValueError, TypeError):
-        # The value is empty (no rules), or damaged (deny all).
-        return Summary(value)
+    # The value is empty (no rules), or damaged (deny all).
     return Summary(value)

@@ -1,7 +1,8 @@
 """Builds the audit log lines for each kind of mesh-wide setting. `setting_kinds.py` maps the kinds to these functions.
 
 Each function gets the versions of one setting, the highest number first. Any admin can sign any value, so a value is
-shown only after it was read and checked.
+shown only after it was read and checked. A version may be a *copy*, in which a daemon has signed an earlier change
+again under a higher number.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
 from smeg.model.settings import split_dns_options, tags
-from smeg.model.settings.dns_records import DNS_PORT, SubnetHost
+from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
 
@@ -32,7 +33,7 @@ class HistoryLine(Struct, frozen=True):
     name: str = ""
     """The name of the subject, if that is a device."""
     time_and_number: tuple[int, int] | None = None
-    """Of the original change, if that may be older than `signed_version`."""
+    """The Unix time and the version number to show instead of those of `signed_version`, which may be later."""
 
 
 def generic_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
@@ -50,7 +51,8 @@ def ipv4_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator
 
 
 def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
-    """A line for each version that is no re-signed copy, with all tags of the member, device or token."""
+    """A line for each version, with all tags of the member, device or token. A copy gets one only if it merges several
+    changes, and so has no single `original`."""
     for each in versions:
         owner, granted = tags.owner_of(each.name), signed_tags(each.value)
         if owner and (each.causal_context is None or each.causal_context.original is None):
@@ -90,17 +92,21 @@ def _describe(write: RecordWrite, member_name: MemberName) -> str:
 def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     """A line for each split DNS domain's options, from the oldest version that their admin has signed."""
     lines = {}
-    for version in versions:
-        for (key, (admin, number)), each in (split_dns_options.unpack(version.value) or {}).items():
-            details = (
-                "" if each.port == DNS_PORT else f"the port {each.port}",
-                "" if each.second is None else f"the second server {each.second.text(member_name)}",
-                f"the site {each.site}" if each.site else "",
-            )
+    for version in versions:  # Older versions come later, and overwrite the lines of newer ones.
+        for (key, change_id), options in (split_dns_options.unpack(version.value) or {}).items():
+            admin, number = change_id
             if admin == version.by:
-                detail = f"{key.removesuffix('.')} is forwarded with {', '.join(filter(None, details))}"
-                lines[key, admin, number] = HistoryLine(version, detail, time_and_number=(version.at, number))
+                detail = f"{key.removesuffix('.')} is forwarded with {_describe_options(options, member_name)}"
+                lines[key, change_id] = HistoryLine(version, detail, time_and_number=(version.at, number))
     return iter(lines.values())
+
+
+def _describe_options(options: SplitDnsOptions, member_name: MemberName) -> str:
+    """List the options that differ from their defaults. The `site` is the named location of a shared subnet."""
+    port = "" if options.port == DNS_PORT else f"the port {options.port}"
+    second = "" if options.second is None else f"the second server {options.second.text(member_name)}"
+    site = f"the site {options.site}" if options.site else ""
+    return ", ".join(filter(None, (port, second, site)))
 
 
 def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:

@@ -38,8 +38,6 @@ MergedStates = Mapping[str, MergedState]
 
 
 class MergePolicy(Enum):
-    """How concurrent changes of a setting are merged."""
-
     LATEST_WINS = auto()
     """Last writer wins. Members check the timestamps, and an admin signs a copy of the winner for release 1.2."""
     ITEM_BY_ITEM = auto()

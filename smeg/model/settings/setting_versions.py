@@ -31,13 +31,7 @@ An example with the admins Ann and Bob, who are partitioned after the first line
 Bob 3 supersedes Bob 2, and so also its copy. No change has seen Ann 2, so Ann 2 stays concurrent, and is reported as
 lost. If the copy counted as a change, it would hide that loss and compete with Bob 3.
 
-Release 1.2 writes no `causal_context`, so two things are estimated for its versions:
-
-1. The vector (`_legacy_change`): the admin's earlier numbers, and all versions with lower numbers. If the admin also
-   signed the preceding number or a later one, it may have been partitioned. Then the vector omits the versions that
-   have a context and a later timestamp.
-2. Whether it rolls back a trial (`_legacy_rollback`): it does if the preceding number is a trial, and it is no trial
-   itself and has other content. Equal content confirms the trial. This is skipped if no version has a context.
+Release 1.2 writes no `causal_context`, so `_legacy_change` and `_legacy_rollback` estimate what its versions mean.
 """
 
 from __future__ import annotations
@@ -57,8 +51,6 @@ from smeg.replacing import replace
 
 
 class Version(Struct, frozen=True):
-    """A signed version, and the change that it stands for."""
-
     setting: Setting
     change: SettingChange | None
     """None if it is a copy of no single change, or a void one."""
@@ -113,20 +105,21 @@ def join_vector(ids: Iterable[ChangeId]) -> dict[bytes, int]:
 
 
 def _change_of(setting: Setting, seen: VersionVector) -> SettingChange:
-    hash_ = setting.tie_break[:PREFIX_BYTES]
+    hash_ = setting.tie_break[:PREFIX_BYTES]  # `tie_break` is the hash of the version's first document.
     return SettingChange(setting.by, setting.version, setting.at, seen, hash_, is_legacy=setting.causal_context is None)
 
 
 def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Collection[AdminChange]) -> bool:
     """Whether the removal of an admin has undone this change, of which only a copy may be left.
 
-    An admin's later versions replace its earlier ones, and release 1.2 does not list those as still valid. But only the
-    last things that an admin did can be undone. So the change is also valid if a later one of that admin is.
+    A removal lists the hashes of the admin's documents that are `still_valid`, and can undo only its last actions. But
+    release 1.2 omits replaced versions from that list. So if Ann 5 has replaced Ann 3 and is valid, Ann 3 is valid too.
     """
     admin_removals = [each for each in removals if _admin_key(each.admin) == original.admin]
     if not admin_removals or any(original.hash in each.still_valid for each in admin_removals):
         return False
     later = (each for each in settings if each.by == original.by and each.version >= original.number)
+    # `original_at` is the time of the change that a version carries, so a later copy of an older change does not count.
     return not any(each.original_at >= original.at for each in later)
 
 
@@ -138,7 +131,8 @@ def _admin_key(certificate: bytes) -> bytes:
 
 
 def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:
-    """Read a version as a new change with an estimated vector. `lower` are the versions with lower numbers."""
+    """Read a version as a new change that has seen its admin's earlier numbers, and the versions with `lower` numbers.
+    If the admin also signed the preceding number or a later one, it may have been partitioned, and seen fewer."""
     others = (each for each in settings if each.by == setting.by and each is not setting)
     may_be_partitioned = any(each.version >= setting.version - 1 for each in others)
     seen = _legacy_vector(setting.by, setting.version, lower, setting.at if may_be_partitioned else None)
@@ -151,27 +145,33 @@ def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], until: int 
     return join_vector([*vector_of(known).items(), (by, max(0, number - 1))])
 
 
-def _legacy_rollback(setting: Setting, lower: Sequence[Version]) -> Version | None:
-    """Read a version as the rollback of a trial (estimate 2 above). None if it is a change of its own."""
+def _rolled_back_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
+    """The trial with the preceding number, unless this version confirms it or is another trial."""
     before = [each for each in lower if each.number == setting.version - 1]
     # Of several versions with that number, its admin has most likely continued from its own.
     before = [each for each in before if each.setting.by == setting.by] or before
     trials = [each for each in before if summary(each.setting).until]
-    own_summary = summary(setting)
-    if not trials or own_summary.until or any(summary(each.setting).content == own_summary.content for each in trials):
+    is_trial = bool(summary(setting).until)
+    is_confirmation = any(summary(each.setting).content == summary(setting).content for each in trials)
+    return None if not trials or is_trial or is_confirmation else trials[0]
+
+
+def _legacy_rollback(setting: Setting, lower: Sequence[Version]) -> Version | None:
+    """Read a version as a rollback, which stands for the change that it restores. None if it is a change of its own."""
+    if (trial := _rolled_back_trial(setting, lower)) is None:
         return None
-    trial, trial_vector = trials[0].setting, trials[0].signer_vector
-    signer_vector = join_vector([*trial_vector.items(), (trial.by, trial.version)])
+    signer_vector = join_vector([*trial.signer_vector.items(), (trial.setting.by, trial.number)])
     for former in reversed(lower):
-        if not former.is_void and former.number <= trial.version and summary(former.setting) == own_summary:
+        if not former.is_void and former.number <= trial.number and summary(former.setting) == summary(setting):
             return Version(setting, former.change, signer_vector)
-    if trial.version == 1 and not setting.value:
-        # The mesh had no rules before the trial.
+    restores_unset_state = trial.number == 1 and not setting.value
+    if restores_unset_state:
         return Version(setting, None, signer_vector)
-    if trial.by != setting.by or trial.version < 2:
+    may_have_displaced_original = trial.number > 1 and trial.setting.by == setting.by
+    if not may_have_displaced_original:
         return None
     # Replicas keep two versions of each admin, so the trial and this version have displaced the original. Its number
-    # was the one before the trial, and its time is lost.
-    number = trial.version - 1
-    seen = _legacy_vector(setting.by, number, [each for each in lower if each.number < number], trial.at)
+    # was the one before the trial, and its time is lost (0).
+    number = trial.number - 1
+    seen = _legacy_vector(setting.by, number, [each for each in lower if each.number < number], until=trial.setting.at)
     return Version(setting, replace(_change_of(setting, seen), number=number, at=0), signer_vector)

@@ -1,6 +1,6 @@
 """Merges and parses the mesh-wide settings that admins have signed, lazily and with caching.
 
-The object is reused, with its caches, while only the members and annexes of the mesh (`MeshFacts`) change.
+The object is reused, with its caches, as long as the admins' documents and the other fields stay the same.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     documents: Mapping[NodeKey, AdminDocument]
     """All admin documents, not only the settings."""
     clock: SettingsClock
+    """The verdicts of this host's clock: which unconfirmed changes have timed out, and which are future-dated."""
     loss: Loss | None = None
     """Set while this node lacks documents that its database has lost."""
 
@@ -48,7 +49,6 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return self.loss is not None and self.loss.denies_all
 
     def check_rules_known(self, mesh_name: str) -> None:
-        """Raise `LocalError` (`documents-lost`) if `are_rules_lost`."""
         if self.loss is not None and self.loss.denies_all:
             raise self.loss.error(mesh_name)
 
@@ -73,7 +73,6 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def tag_documents(self) -> frozenset[bytes]:
-        """The hashes of the documents on which tags depend."""
         return tags.tag_documents(self.documents.values())
 
     def tags_of(self, member: Member) -> frozenset[str]:

@@ -1,9 +1,9 @@
-"""Serialises the options of split DNS domains (port, second server, site) as compressed JSON, and merges them.
+"""Serialises the options of split DNS domains as compressed JSON, and merges them.
 
-The options have their own mesh-wide setting, apart from the DNS records (`name_merging.py`), because an admin on
-release 1.4 would drop them with every change. That release forwards this setting unread, and keeps the change id of the
-latest write to each name. Each entry here refers to such a write, and lapses when any admin writes that name again.
-Entries are immutable, so concurrent versions merge by set union.
+The options are a port, a second server and a *site* (the named location of a shared subnet). They have their own
+mesh-wide setting, because an admin on release 1.4 would drop them from the DNS records (`name_merging.py`) with every
+change. An entry is keyed by the domain and by the *write*, the (admin, version) that last set the domain's record. So
+it lapses when any admin sets that record again. Entries are immutable, so concurrent versions merge by set union.
 """
 
 from __future__ import annotations
@@ -49,9 +49,11 @@ def merge_with_names(records: Sequence[ChangeVersion], options: Sequence[ChangeV
 
 def still_needed(records: MergedState, merged: MergedNames, options: Sequence[ChangeVersion]) -> OptionsByWrite:
     """The entries to keep in the next version: those whose writes are in force, or have not arrived here yet."""
-    seen, in_force = vector_of(records.versions), {(key, each.change) for key, each in merged.writes.items()}
-    entries = _union(options).items()
-    return {id_: each for id_, each in entries if id_ in in_force or not has_seen(seen, id_[1])}
+    seen = vector_of(records.versions)
+    in_force = {(key, each.change) for key, each in merged.writes.items()}
+    entries = _union(options)
+    lapsed = {(key, write) for key, write in entries if has_seen(seen, write)} - in_force
+    return {entry_key: each for entry_key, each in entries.items() if entry_key not in lapsed}
 
 
 def _union(concurrent: Sequence[ChangeVersion]) -> OptionsByWrite:
@@ -70,16 +72,14 @@ def pack(options: OptionsByWrite) -> bytes:
 
 @lru_cache(maxsize=16)
 def unpack(value: bytes) -> OptionsByWrite | None:
-    """The inverse of `pack`. None if the value is malformed."""
     try:
         text = zlib.decompressobj().decompress(value, name_merging.MAX_UNPACKED)
-        return {
-            (checked_key(each.key), (each.admin, each.version)): SplitDnsOptions(
-                each.port,
-                None if each.second is None else DnsServer(read_target(each.second), each.second_port),
-                each.site and label(each.site),
-            )
-            for each in msgspec.convert(parse_json(text), list[_Entry])
-        }
+        entries = msgspec.convert(parse_json(text), list[_Entry])
+        return {(checked_key(each.key), (each.admin, each.version)): _options_of(each) for each in entries}
     except (zlib.error, ValueError):
         return None
+
+
+def _options_of(entry: _Entry) -> SplitDnsOptions:
+    second = None if entry.second is None else DnsServer(read_target(entry.second), entry.second_port)
+    return SplitDnsOptions(port=entry.port, second=second, site=label(entry.site) if entry.site else "")

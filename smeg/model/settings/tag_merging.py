@@ -1,9 +1,9 @@
 """Merges concurrent versions of one member's tags, tag by tag, as a remove-wins set (CRDT).
 
-A version lists the granted tags (`tags` in the JSON) and tombstones for the revoked ones (`taken`). For each tag it
-names the *writes* (`earlier`): the changes that last granted or revoked it, unless that is the version itself. A write
-stays until an admin who has seen it overwrites it. Release 1.2 reads only the granted tags, and its versions count as
-granting each anew.
+A *version* is a signed value. It lists the granted tags (`tags` in the JSON) and tombstones for the revoked ones
+(`taken`). An admin's *change* produces a version, and is a *write* of each tag that it grants or revokes. For the tags
+that it leaves alone, the version repeats the ids of the `earlier` writes. A write stays until an admin who has seen it
+overwrites it. Release 1.2 reads only the granted tags, and its versions count as granting each anew.
 
 `admission_id` (`entrance` in the JSON) ties the tags to one membership. It is the hash of the invitation.
 """
@@ -11,6 +11,7 @@ granting each anew.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 import orjson
@@ -22,9 +23,8 @@ from smeg.model.settings.merged_state import ChangeVersion
 from smeg.untrusted_json import parse_json
 
 MAX_TOMBSTONES = 64
-"""Tombstones that a version keeps."""
 _INVITATION: ChangeId = (b"", 0)
-"""The change id for tags from the invitation. Every version vector includes it."""
+"""The change id for tags from the invitation. Its number is 0, so `has_seen` is true for every version vector."""
 WritesByTag = Mapping[str, frozenset[ChangeId]]
 """By tag: the concurrent changes that last granted or revoked it."""
 
@@ -45,17 +45,20 @@ class MergedTags(Struct, frozen=True):
 
     def next_value(self, tags: frozenset[str], admission_id: bytes | None) -> bytes:
         """The value of a version that changes the member's tags to these."""
-        revoked_in = {tag: max(number for _, number in self.revoked[tag]) for tag in self.revoked.keys() - tags}
-        still_revoked = sorted(revoked_in, key=lambda tag: (revoked_in[tag], tag))
-        revoked = [*still_revoked, *sorted(self.tags - tags)][-MAX_TOMBSTONES:]
-        earlier = {tag: self.granted[tag] for tag in tags & self.tags}
-        earlier |= {tag: self.revoked[tag] for tag in revoked if tag in self.revoked}
-        listed = {tag: [[by.hex(), number] for by, number in sorted(ids)] for tag, ids in sorted(earlier.items())}
-        return write_tags(tags, admission_id, taken=revoked, earlier=listed)
+        tombstones = self._next_tombstones(tags)
+        unchanged = {tag: self.granted[tag] for tag in tags & self.tags}
+        unchanged |= {tag: self.revoked[tag] for tag in tombstones if tag in self.revoked}
+        as_json = {tag: [[by.hex(), number] for by, number in sorted(ids)] for tag, ids in sorted(unchanged.items())}
+        return write_tags(tags, admission_id, taken=tombstones, earlier=as_json)
+
+    def _next_tombstones(self, tags: frozenset[str]) -> list[str]:
+        """The `MAX_TOMBSTONES` most recently revoked tags after a change to these `tags`, the oldest first."""
+        last_number = {tag: max(number for _, number in self.revoked[tag]) for tag in self.revoked.keys() - tags}
+        old = sorted(last_number, key=lambda tag: (last_number[tag], tag))
+        return [*old, *sorted(self.tags - tags)][-MAX_TOMBSTONES:]
 
 
 def write_tags(tags: Iterable[str], admission_id: bytes | None, **more: object) -> bytes:
-    """The value of a setting with these tags."""
     return orjson.dumps({"tags": sorted(tags), "entrance": base32(admission_id or b""), **more})
 
 
@@ -67,12 +70,10 @@ def read_tags(value: bytes, admission_id: bytes | None) -> frozenset[str] | None
 
 def signed_tags(value: bytes) -> frozenset[str]:
     """The tags in a setting, whichever membership they are for."""
-    try:
+    with suppress(ValueError):
         match parse_json(value):
             case {"tags": list(tags)}:
                 return _printable_tags(tags)
-    except ValueError:
-        pass
     return frozenset()
 
 
@@ -87,6 +88,7 @@ def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> Me
         return next((tags for _, tags in versions), None)
     granted = _surviving_writes([(change, each.granted) for change, each in versions])
     revoked = _surviving_writes([(change, each.revoked) for change, each in versions])
+    # Release 1.2 grants all tags anew with every change, so its grants are no sign of a conflict.
     legacy = {change.id for change, _ in versions if change.is_legacy}
     overruled = frozenset(tag for tag in revoked if granted.get(tag, frozenset()) - legacy)
     return MergedTags({tag: ids for tag, ids in granted.items() if tag not in revoked}, revoked, overruled)
@@ -107,13 +109,11 @@ def _surviving_writes(versions: Sequence[tuple[SettingChange, WritesByTag]]) -> 
 
 
 def _parse_for_admission(value: bytes, admission_id: bytes | None) -> dict[str, Any] | None:
-    try:
+    with suppress(ValueError):
         content = parse_json(value)
-    except ValueError:
-        return None
-    match content:
-        case {"tags": list(), "entrance": str(admission)} if admission == base32(admission_id or b""):
-            return dict(content)
+        match content:
+            case {"tags": list(), "entrance": str(admission)} if admission == base32(admission_id or b""):
+                return dict(content)
     return None
 
 

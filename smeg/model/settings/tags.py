@@ -25,7 +25,6 @@ from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_tags
 
 PREFIX = "tags:"
-"""The prefix of the names of all settings with tags."""
 _DEVICE_PREFIX = PREFIX + "device:"
 _INVITATION_PREFIX = PREFIX + "invitation:"
 MAX_TAGS = 32
@@ -34,7 +33,6 @@ NONE: frozenset[str] = frozenset()
 
 
 def member_setting_name(node: NodeKey) -> str:
-    """The name of the setting with the tags of a member."""
     return PREFIX + node_id(node)
 
 
@@ -48,7 +46,6 @@ def is_invitation_setting(setting: str) -> bool:
 
 
 def device_setting_name(peer: NodeKey, device: Device) -> str:
-    """The name of the setting with the tags of a device that this peer has added."""
     return f"{_DEVICE_PREFIX}{base32(device.wireguard)}:{node_id(peer)}"
 
 
@@ -57,7 +54,8 @@ def is_device_setting(setting: str) -> bool:
 
 
 def device_admission_id(device: Device) -> bytes:
-    """Identifies one addition of a device, as the invitation's hash identifies one membership."""
+    """Identifies one addition of a device, as the invitation's hash identifies one membership. A device from
+    `export --static` has no recorded time of adding, so its expiry stands in."""
     return str(device.expires if device.details is None else device.details.added).encode()
 
 
@@ -72,8 +70,8 @@ def tags_of_device(peer: NodeKey, device: Device, settings: Mapping[str, MergedS
 
 
 def owner_of(setting: str) -> bytes:
-    """Decode the owner from the name of a tag setting: a member's key, the key of a device's peer, or the prefix of an
-    invitation's hash. Empty for other settings."""
+    """The subject under which the audit log files a tag setting: the key of the member, or of the device's peer, or
+    the prefix of the invitation's hash. Empty if the name is not that of a tag setting."""
     if not setting.startswith(PREFIX):
         return b""
     qualifier, _, text = setting.removeprefix(PREFIX).rpartition(":")
@@ -159,9 +157,10 @@ def overruled(member: Member, state: MergedState) -> frozenset[str]:
 
 
 def legacy_value(member: Member, state: MergedState) -> bytes | None:
-    """The value that an admin has to sign so that release 1.2 sees the merged tags. None if none is needed."""
+    """The value that an admin has to sign so that release 1.2, which reads only the highest version, sees the merged
+    tags. None if it already does. An empty value unsets the setting, so that the invitation's tags apply."""
     admission_id = member.certified.joined_with
-    found = merge(state.concurrent, admission_id)
-    if read_tags(state.settings[0].value, admission_id) == (found.tags if found is not None else None):
+    found, highest_version = merge(state.concurrent, admission_id), state.settings[0]
+    if read_tags(highest_version.value, admission_id) == (found.tags if found is not None else None):
         return None
     return write_tags(found.tags, admission_id) if found is not None else b""

@@ -34,6 +34,7 @@ class StoredMesh:
     admission: tuple[bytes, ...]
     """This node's own chain of certificates as signed bytes, beginning with the one that the root key signed."""
     contacts: tuple[Contact, ...] = ()
+    """The last known endpoints of some members, by which this node finds the mesh again if it loses its database."""
     root_seed: Secret | None = field(default=None, repr=False)
     """Only on the node that created the mesh, until its owner moves the key away."""
     admin_seed: Secret | None = field(default=None, repr=False)
@@ -58,11 +59,13 @@ class StoredMesh:
     expired_devices: tuple[tuple[int, bytes], ...] = ()
     """The expiry and the WireGuard key of each device that this node has seen expire as its backup peer."""
     known_at: tuple[Endpoint, ...] = ()
-    """The gossip endpoints that this node had when it last heard a member. Empty if it still has all of them."""
+    """The gossip endpoints at which the others know this node: those that it had when it last heard a member. They are
+    stored only once it no longer publishes all of them, and until then this is empty."""
     witnessed_deaths: tuple[bytes, ...] = ()
     """The key prefixes in `dead_since` whose failure this node observed itself, so that the time is accurate."""
     manifest: Manifest = field(default=Manifest(), repr=False, compare=False)
-    """As it was when the mesh was loaded. It has a file of its own, which only `SaveManifest` changes."""
+    """The list of admin documents that the database must contain, which reveals lost ones. This is its state when the
+    mesh was loaded: it has a file of its own, which only `SaveManifest` changes."""
 
 
 class EndedMesh(Struct, frozen=True):

@@ -53,8 +53,6 @@ class WgPeer(Struct, frozen=True):
 
 
 class InterfaceState(Struct, frozen=True):
-    """The whole state of an interface."""
-
     public_key: bytes
     """32 bytes, or empty if the interface has no private key yet."""
     listen_port: int
@@ -86,7 +84,6 @@ class InterfaceState(Struct, frozen=True):
 
 
 INITIATION_BYTES = 148
-"""The size of a handshake initiation."""
 _INITIATION_TOTALS = tuple(number * INITIATION_BYTES for number in range(4))
 """The bytes of zero to three initiations. Data packets have multiples of 16 bytes, so they never add up to these."""
 SESSION_LIFETIME = 180.0
