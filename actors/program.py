@@ -125,13 +125,11 @@ def _restore_kill_switch(path: Path | None, state_dir: Path | None) -> None:
     from smeg.replacing import replace
 
     source = ConfigSource(path, state_dir, os.environ)
-    defaults = source.parse(ConfigText())
+    config = source.parse(ConfigText())
     try:
         config = source.parse(source.read())
-    except Exception:
-        restore_after_boot(replace(defaults, state_dir=state_folder(defaults.state_dir)))
-        raise
-    restore_after_boot(replace(config, state_dir=state_folder(config.state_dir)))
+    finally:
+        restore_after_boot(replace(config, state_dir=state_folder(config.state_dir)))
 
 
 def _exit_because_down(path: Path | None) -> NoReturn:

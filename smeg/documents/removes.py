@@ -349,7 +349,8 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
 def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, parts: int) -> AdminDocument:
     """Recognise the types whose `subject` is derived from their contents. If none matches, it really is an eviction."""
     subject, invite, listed = eviction.subject, eviction.invite, eviction.staying
-    with_token = _admin_attributes(eviction) | {"token": read_token_summary(fields.unchecked("token"))}
+    with_token = _admin_attributes(eviction)
+    with_token["token"] = read_token_summary(fields.unchecked("token"))
     if invite:
         revocation = InviteRevocation(**with_token, invite=invite, staying=listed, closed=eviction.closed)
         return revocation if subject == remove_keys.cancellation_key(invite) else eviction

@@ -100,10 +100,10 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
         yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination_port=53)
     if family == 4:
         # A strict `rp_filter` checks ARP, too, so ARP in directly connected public networks bypasses the exit node.
-        for network in map(str, collapsed(layout.public_links, 4)):
+        for link in map(str, collapsed(layout.public_links, 4)):
             for protocol in (TCP, UDP, _ICMP):  # No rule can name ARP, so the other protocols are named.
-                yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination=network, protocol=protocol)
-            yield RoutingRule(_LAN, goto=_END, destination=network)
+                yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination=link, protocol=protocol)
+            yield RoutingRule(_LAN, goto=_END, destination=link)
     yield from (RoutingRule(_LAN, goto=_END, destination=str(each)) for each in collapsed(layout.exit_exempt, family))
 
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
