@@ -12,8 +12,9 @@ overloaded observer may have dropped the heartbeats. Times are monotonic seconds
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 PRIMARY_OBSERVERS = 2
 STAGGER = 0.5
@@ -29,8 +30,7 @@ ARRIVAL_PRECISION = 0.05
 """Seconds. The kernel counts in ticks, so two readings of one arrival may differ by this much."""
 
 
-@dataclass(slots=True, eq=False)
-class MonitoredMember:
+class MonitoredMember(Struct, eq=False):
     last_seen: float
     """For a new member, this is the end of its grace period, which may be in the future."""
     timeout: float
