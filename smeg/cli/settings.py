@@ -74,19 +74,15 @@ class CliSettings:
         self.show({field: text}, lambda _: click.echo(text, nl=False))
 
     def write(self, content: object) -> None:
-        if self.machine_format == "yaml":
-            write_yaml(content)
-        else:
-            write_json(content)
+        click.echo(serialise(content, self.machine_format or "json"), nl=False)
 
 
-def write_json(content: object) -> None:
-    click.echo(orjson.dumps(content, option=orjson.OPT_INDENT_2))
-
-
-def write_yaml(content: object) -> None:
+def serialise(content: object, machine_format: str) -> bytes:
+    """`content` in one of `MACHINE_FORMATS`, with a final newline."""
+    if machine_format == "json":
+        return orjson.dumps(content, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
     # Imported late: it would add a tenth to the run time of every command.
     import yaml
 
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
-    click.echo(yaml.dump(content, Dumper=dumper, sort_keys=False, allow_unicode=True, width=1000), nl=False)
+    return yaml.dump(content, Dumper=dumper, sort_keys=False, allow_unicode=True, width=1000).encode()

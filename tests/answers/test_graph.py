@@ -169,6 +169,13 @@ def test_the_graph_is_dot_unless_the_file_or_the_format_says_otherwise(daemon: C
     assert {node["kind"] for node in orjson.loads(typed(daemon, "get-graph", "--json").stdout)["nodes"]} >= {"mesh"}
 
 
+@pytest.mark.parametrize("kind", ["json", "yaml"])
+def test_json_and_yaml_are_written_to_the_file_too(daemon: CannedDaemon, tmp_path: Path, kind: str) -> None:
+    file = tmp_path / "graph"
+    assert typed(daemon, "get-graph", "--format", kind, "--output", str(file)).stdout == ""
+    assert file.read_text() == typed(daemon, "get-graph", "--format", kind).stdout
+
+
 @needs_graphviz
 @pytest.mark.parametrize(("kind", "beginning"), [("svg", b"<?xml"), ("png", b"\x89PNG")])
 def test_pictures_are_drawn_by_graphviz(daemon: CannedDaemon, tmp_path: Path, kind: str, beginning: bytes) -> None:

@@ -9,7 +9,7 @@ import click
 
 from smeg.cli.parameters import MESH, output_option
 from smeg.cli.program import report, with_settings
-from smeg.cli.settings import MACHINE_FORMATS, CliSettings
+from smeg.cli.settings import MACHINE_FORMATS, CliSettings, serialise
 from smeg.errors import LocalError
 from smeg.steps.graphs import IMAGE_FORMATS, TEXT_FORMATS, fetch_graph, graph_fields, render
 
@@ -29,9 +29,9 @@ def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | Non
     output_format = settings.format if settings.format in _GRAPH_FORMATS else _format_by_extension(output)
     graph = fetch_graph(settings.ask, meshes)
     if settings.machine_format is not None:
-        settings.write(graph_fields(graph))
-        return
-    data = render(graph, output_format)
+        data = serialise(graph_fields(graph), settings.machine_format)
+    else:
+        data = render(graph, output_format)
     if output is None:
         click.echo(data, nl=False)
         return

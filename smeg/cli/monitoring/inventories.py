@@ -10,7 +10,7 @@ import orjson
 
 from smeg.cli.parameters import mesh_argument, output_option
 from smeg.cli.program import with_settings
-from smeg.cli.settings import MACHINE_FORMATS, CliSettings, write_json, write_yaml
+from smeg.cli.settings import MACHINE_FORMATS, CliSettings, serialise
 from smeg.edges.disk.keyfiles import write_file
 from smeg.edges.system.user_files import PUBLIC
 from smeg.steps import inventories
@@ -28,9 +28,9 @@ def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
     """
     hosts = inventories.inventory(settings.ask, mesh)
     if as_script:
-        write_json(hosts)
+        click.echo(serialise(hosts, "json"), nl=False)
     else:
-        (write_json if settings.machine_format == "json" else write_yaml)(inventories.as_inventory_file(hosts))
+        click.echo(serialise(inventories.as_inventory_file(hosts), settings.machine_format or "yaml"), nl=False)
 
 
 @click.command()

@@ -14,7 +14,7 @@ import orjson
 from smeg.cli.output import TERMINAL_STATE_NAMES, coloured, print_message, sanitise
 from smeg.cli.parameters import MESH
 from smeg.cli.program import report, with_settings
-from smeg.cli.settings import CliSettings, write_yaml
+from smeg.cli.settings import CliSettings
 from smeg.commands.node import EVENTS, EventRow, EventsRequest
 from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.errors import LocalError
@@ -72,7 +72,7 @@ def _show(settings: CliSettings, event: EventRow) -> None:
         case "json":
             click.echo(orjson.dumps(event))
         case "yaml":
-            write_yaml([event])
+            settings.write([event])
         case _:
             timestamp = event.get("time")
             at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
