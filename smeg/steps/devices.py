@@ -57,22 +57,34 @@ class NewClient(Changed):
     expires: int
 
 
-def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]) -> tuple[NewClient, str]:
-    """Add a device for the older command `export --static`. Returns its name, address and expiry, and its config file,
-    which holds the only copy of the private key."""
+@contextmanager
+def new_static_client(
+    ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
+) -> Iterator[tuple[NewClient, str]]:
+    """Add a device for the older command `export --static`. Yields its name, address and expiry, and its config file.
+    That holds the only copy of the private key, so the device is removed again if the `with` block raises."""
     key = new_secret(os.urandom)
     # The daemon gets only the public key.
     public = wireguard_text(x25519_public(key))
     plan = ask(PLAN({"mesh": mesh}))
-    added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
-    endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
-    shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
-    plan["routes"] = [*plan.get("routes", ()), *shared]
-    client = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
     zone = DEFAULT_ZONE
     with suppress(LocalError):  # This user may be unable to read the configuration.
         zone = load_config(None).dns_zone if dns else ""
-    return client, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
+    added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
+    try:
+        endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
+        shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
+        plan["routes"] = [*plan.get("routes", ()), *shared]
+        client = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
+        yield client, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
+    except BaseException:
+        _undo_add(ask, mesh, added["name"], public)
+        raise
+
+
+def _undo_add(ask: Ask, mesh: str, name: str, public_key: str) -> None:
+    with suppress_codes("unknown-static", "device-changed"):  # Somebody has removed or renewed it meanwhile.
+        ask(DELETE_DEVICE({"mesh": mesh, "name": name, "wireguard": public_key}))
 
 
 def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
@@ -147,8 +159,7 @@ def new_device(
         yield files
     except BaseException as error:
         if not renew:
-            with suppress_codes("unknown-static", "device-changed"):  # Somebody has removed or renewed it meanwhile.
-                ask(DELETE_DEVICE({"mesh": mesh, "name": added["name"], "wireguard": arguments["wireguard"]}))
+            _undo_add(ask, mesh, added["name"], arguments["wireguard"])
         elif isinstance(error, SmegError | OSError):
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error

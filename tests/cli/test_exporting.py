@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
 from smeg.interface.wg_quick import wg_quick
-from tests.cli.commands import run
+from tests.cli.commands import LONG, process, run
 from tests.helpers.canned_daemon import CannedDaemon
 
 KEY = Secret(bytes(range(32)))
@@ -112,3 +112,15 @@ def test_a_key_that_is_not_the_interfaces_or_not_there_is_refused(daemon: Canned
         daemon.answers["plan"] = {**PLAN, "mesh": {"id": mesh}}
         result = run(daemon, *arguments)
         assert (result.exit_code, result.stdout) == (1, "")
+
+
+def test_a_device_is_removed_if_its_file_cannot_be_written(daemon: CannedDaemon, tmp_path: Path) -> None:
+    daemon.answers["add-static"] = {"name": "phone", "address": "fd00::9", "prefix": "fd00::/64", "expires": 1}
+    daemon.answers["delete-static"] = {"name": "phone"}
+    file = tmp_path / "phone.conf"
+    no_space = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))"
+    with process(daemon.path, "export", "paris", "--static", "phone", "--output", str(file), setup=no_space) as done:
+        assert b"cannot write" in done.communicate(timeout=LONG)[1]
+    *_, added, removed = daemon.asked
+    assert (added.name, removed.name, file.exists()) == ("add-static", "delete-static", False)
+    assert removed.arguments == {"mesh": "paris", "name": "phone", "wireguard": added.arguments["wireguard"]}

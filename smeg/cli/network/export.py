@@ -26,7 +26,7 @@ from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError, RemoteError
 from smeg.interface.wg_quick import wg_quick
 from smeg.steps.configuring import load_config
-from smeg.steps.devices import add_static_client
+from smeg.steps.devices import new_static_client
 
 
 @click.command()
@@ -64,6 +64,7 @@ def export(
     `smeg-cli device add NAME`, whose devices also get DNS, their own IPv4 address, and exit nodes.
     """
     if static is not None:
+        # --with-private-key and --config are harmless here: the file always has the device's new key.
         _export_device(settings, mesh, static, expires=expires, dns=dns, output=output, qr=qr)
         return
     if expires is not None or dns or qr:
@@ -85,18 +86,18 @@ def _export_device(
 ) -> None:
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
+    adding = new_static_client(settings.ask, mesh, name, expires, dns)
     if output is not None:
-        with new_file(output, PRIVATE) as write:
-            device, text = add_static_client(settings.ask, mesh, name, expires, dns)
+        with new_file(output, PRIVATE) as write, adding as (device, text):
             write(text)
         message = f"{name} is now in {mesh}; its configuration is in {output}"
         show_done(settings, {**device, "file": str(output)}, message)
     else:
-        device, text = add_static_client(settings.ask, mesh, name, expires, dns)
-        if settings.machine_format is not None:
-            settings.write({**device, "configuration": text})
-        elif not qr:
-            click.echo(text, nl=False)
+        with adding as (device, text):
+            if settings.machine_format is not None:
+                settings.write({**device, "configuration": text})
+            elif not qr:
+                click.echo(text, nl=False)
     if qr and settings.machine_format is None:
         print_qr_code(text)
         report("hint", "the code contains the private key: anyone who scans it can connect as this device")
