@@ -14,12 +14,12 @@ _FILE = "exit.json"
 
 
 def read_exit_override(folder: Path) -> ExitOverride:
-    """A damaged file counts as using an exit node, so that the kill switch fails closed."""
+    """A damaged or unreadable file counts as using an exit node, so that the kill switch fails closed."""
     try:
         return _parse(orjson.loads((folder / _FILE).read_bytes()))
-    except OSError:
+    except (FileNotFoundError, NotADirectoryError):
         return ExitOverride()
-    except ValueError:
+    except (OSError, ValueError):
         return ExitOverride(use=True)
 
 

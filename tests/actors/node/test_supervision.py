@@ -468,3 +468,9 @@ def test_the_last_error_of_an_actor_is_shown_for_a_day() -> None:
     assert row_of(host, ActorKind.ROUTING)["last_error"]
     world.run(2.0)
     assert not row_of(host, ActorKind.ROUTING)["last_error"]
+
+
+def test_an_unreadable_exit_setting_keeps_the_kill_switch(tmp_path: Path) -> None:
+    assert read_exit_override(tmp_path) == ExitOverride()
+    (tmp_path / "exit.json").mkdir()
+    assert read_exit_override(tmp_path) == ExitOverride(use=True)
