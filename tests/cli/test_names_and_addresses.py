@@ -3,6 +3,7 @@ accepts both kinds of addresses."""
 
 from __future__ import annotations
 
+import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -49,6 +50,20 @@ def test_up_does_not_rewrite_a_name_that_only_differs_in_spelling(
     monkeypatch.setattr("smeg.cli.daemon.config_update.trusted_config_files", lambda root: (file,))
     assert not update_config({"name": "Web"})
     assert update_config({"name": "shop"})
+
+
+def test_a_new_configuration_is_on_the_disk_before_it_replaces_the_old_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "node.yaml"
+    file.write_text("name: web\n")
+    file.chmod(0o640)
+    monkeypatch.setattr("smeg.cli.daemon.config_update.trusted_config_files", lambda root: (file,))
+    synced = []
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append((os.fstat(descriptor).st_size, file.read_text())))
+    assert update_config({"name": "shop"})
+    assert synced[:1] == [(file.stat().st_size, "name: web\n")]
+    assert file.stat().st_mode & 0o777 == 0o640
 
 
 def test_settings_that_are_written_at_the_same_time_are_all_kept(
