@@ -32,6 +32,8 @@ _IPTABLES_CONDITION = r" -[^mjA-] |-m (?!comment )"
 """A short option such as `-s` or `-i`, or a match extension other than a comment."""
 _HAS_CONDITION = re.compile(f"{_NFT_CONDITION}|{_IPTABLES_CONDITION}")
 _JUMP_TARGET = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
+_PORT_RANGE = re.compile(r'(?:(?:"range":\[|(?=\d+:))(\d+)[,:])?(\d+)')
+"""The first and the last port of `"range":[1,9]` or `1:9`. For a single port, the first is empty."""
 _COUNTER_VALUES = re.compile(r'"packets":\d+,"bytes":\d+')
 """Matches the values of a counter. Without them, the text of a rule stays the same while packets pass."""
 _COMMENT = re.compile(r'--comment (?:"([^"]*)"|(\S+))')
@@ -76,7 +78,8 @@ class FilterChain(Struct, frozen=True):
 
     @property
     def drops_by_default(self) -> bool:
-        """Whether it is default-deny: it drops every packet that no rule accepts."""
+        """Whether it is default-deny: it drops every packet that no rule accepts. The conditions of jumps are ignored,
+        because firewalls also reach their final drop through jumps by zone or protocol."""
         return self.policy == "drop" or any(
             _DROPS.search(text) and not _HAS_CONDITION.search(text) for text in self.reachable_rules
         )
@@ -105,10 +108,15 @@ class FilterChain(Struct, frozen=True):
 
     def accepts(self, protocol: str, port: int) -> bool:
         """Whether a rule accepts packets to this port. The rule may have further conditions."""
-        nft_pattern = rf'"protocol":"{protocol}".*\b{port}\b.*"accept"'
-        iptables_pattern = rf"-p {protocol} .*\b{port}\b.* -j ACCEPT"
-        accepting = re.compile(f"{nft_pattern}|{iptables_pattern}")
-        return any(accepting.search(text) for text in self.reachable_rules)
+        nft_ports = rf'(?:"==","left"|"key"):\{{"payload":\{{"protocol":"{protocol}","field":"dport"\}}\}}(.*?)\}}\}}'
+        iptables_ports = rf"-p {protocol} .*(?<!! )--dports? (\S+)"
+        return any(
+            int(first or last) <= port <= int(last)
+            for text in self.reachable_rules
+            if '"accept"' in text or " -j ACCEPT" in text
+            for in_nft, in_iptables in re.findall(f"{nft_ports}|{iptables_ports}", text)
+            for first, last in _PORT_RANGE.findall(in_nft or in_iptables)
+        )
 
     def _mentions(self, word: str) -> bool:
         return any(word in text for text in self.reachable_rules)

@@ -8,6 +8,7 @@ from contextlib import closing
 
 import pytest
 
+from smeg.edges.firewalls.firewall_chains import FilterChain
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
 from smeg.replacing import replace
 from tests.edges.firewalls.on_host import hints_after_opening, open_during_a_reload
@@ -268,3 +269,31 @@ def test_without_the_program_iptables_an_exit_changes_nothing_and_the_printed_co
     gateway.sh(hint.split("`")[1])
     assert f"-A FORWARD -i {HOME} -j ACCEPT" in rules(gateway)
     assert open_without_iptables(gateway) == []
+
+
+def nft_rule(field: str, right: str, operator: str = "==") -> str:
+    left = '{"payload":{"protocol":"udp","field":"' + field + '"}}'
+    return '[{"match":{"op":"' + operator + '","left":' + left + ',"right":' + right + '}},{"accept":null}]'
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_accepted"),
+    [
+        ("-A INPUT -p udp -m udp --dport 51820 -j ACCEPT", True),
+        ("-A INPUT -p udp -m udp --dport 51800:51899 -j ACCEPT", True),
+        ("-A INPUT -p udp -m multiport --dports 53,51800:51899 -j ACCEPT", True),
+        ("-A INPUT -p udp -m multiport --dports 53,60000 -j ACCEPT", False),
+        ("-A INPUT -p udp -m udp --sport 51820 -j ACCEPT", False),
+        ("-A INPUT -p udp -m udp ! --dport 51820 -j ACCEPT", False),
+        ("-A INPUT -p udp -m udp --dport 51820 -j DROP", False),
+        ("-A INPUT -p tcp -m tcp --dport 51820 -j ACCEPT", False),
+        (nft_rule("dport", "51820"), True),
+        (nft_rule("dport", '{"range":[51800,51899]}'), True),
+        (nft_rule("dport", '{"set":[{"range":[1,9]},{"range":[51800,51899]}]}'), True),
+        (nft_rule("dport", '{"set":[53,60000]}'), False),
+        (nft_rule("dport", "51820", "!="), False),
+        (nft_rule("sport", "51820"), False),
+    ],
+)
+def test_a_rule_opens_only_its_destination_ports(rule: str, is_accepted: bool) -> None:
+    assert FilterChain("", "", "input", "drop", (), (rule,)).accepts("udp", 51820) == is_accepted
