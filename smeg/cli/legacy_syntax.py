@@ -55,14 +55,17 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
     if index is None or words[index] not in _TRANSLATED_COMMANDS:
         return list(words)
     command = RENAMED_COMMANDS.get(words[index], words[index])
-    positional, others = _extract_positional(command, words[index + 1 :])
-    if any(word.startswith("-") for word in positional) and "--" not in others:
+    values, others = _extract_positional(command, words[index + 1 :])
+    if any(word.startswith("-") for word in values.values()) and "--" not in others:
         # After `--`, words that begin with a dash are not options.
-        return [*words[:index], command, *others, "--", *positional]
-    return [*words[:index], command, *positional, *others]
+        others.append("--")
+    elif "mesh" in values:
+        # MESH is the first argument, and the second may be among the other words.
+        return [*words[:index], command, *values.values(), *others]
+    return [*words[:index], command, *others, *values.values()]
 
 
-def _extract_positional(command: str, words: Sequence[str]) -> tuple[list[str], list[str]]:
+def _extract_positional(command: str, words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
     """Split the words after a command into the values of its old options, in their new order, and the other words."""
     removed, arguments = REMOVED_OPTIONS.get(command, {}), NOW_POSITIONAL.get(command, {})
     remaining = list(words)
@@ -80,7 +83,7 @@ def _extract_positional(command: str, words: Sequence[str]) -> tuple[list[str], 
             values[arguments[name]] = value if equals else remaining.pop(0)
         else:
             others.append(name + equals + value)
-    return [values[name] for name in dict.fromkeys(arguments.values()) if name in values], others
+    return {name: values[name] for name in arguments.values() if name in values}, others
 
 
 def _command_index(words: Sequence[str]) -> int | None:

@@ -87,6 +87,9 @@ def test_the_predecessors_field_names_are_understood() -> None:
         ("put-description --description words -m paris", "put-description paris words"),
         ("delete-service -m paris -s web", "delete-service paris web"),
         ("get-mesh -m paris", "members paris"),
+        ("query-mesh paris -q [].name", "query-mesh paris [].name"),
+        ("put-alias -a one paris", "put-alias paris one"),
+        ("put-alias one -m paris", "put-alias paris one"),
         ("put-description -m paris -d -x", "put-description -- paris -x"),
     ],
 )
