@@ -143,11 +143,6 @@ def manual_page(program: click.Group, name: str) -> str:
 
 
 def _command_lines(command: click.Command, context: click.Context, name: str) -> Iterator[str]:
-    if isinstance(command, click.Group):
-        for subname, subcommand in subcommands(command).items():
-            subcontext = click.Context(subcommand, info_name=subname, parent=context)
-            yield from _command_lines(subcommand, subcontext, f"{name} {subname}")
-        return
     arguments = [p.make_metavar(context) for p in command.params if isinstance(p, click.Argument)]
     own = _own_options(command)
     options = " [\\fIOPTIONS\\fR]" if own else ""
@@ -155,6 +150,9 @@ def _command_lines(command: click.Command, context: click.Context, name: str) ->
     yield from _help_lines(command)
     for option in own:
         yield from _option_lines(option, context)
+    for subname, subcommand in subcommands(command).items() if isinstance(command, click.Group) else ():
+        subcontext = click.Context(subcommand, info_name=subname, parent=context)
+        yield from _command_lines(subcommand, subcontext, f"{name} {subname}")
 
 
 def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[str]:

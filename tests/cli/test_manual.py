@@ -104,6 +104,10 @@ def test_the_manual_has_every_command_and_every_option() -> None:
     assert CliRunner().invoke(main, ["manual"]).stdout == page
 
 
+def test_the_manual_has_the_help_of_a_group() -> None:
+    assert ".SS web [\\fIOPTIONS\\fR]\nPrint a link" in manual_page(main, "smeg-cli")
+
+
 @settings(deadline=None)
 @given(st.text(st.characters(min_codepoint=32, max_codepoint=126), min_size=1, max_size=40))
 def test_no_help_is_taken_for_a_command_of_roff(words: str) -> None:
