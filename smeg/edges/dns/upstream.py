@@ -104,8 +104,11 @@ class UpstreamReader:
             self._running = self._running or self._executor.submit(read_upstream, self._own_servers())
 
     def forget(self) -> None:
-        """Invalidate the cache."""
+        """Invalidate the cache, and repeat a read that may have begun before the change."""
         self._valid_until = None
+        if self._running is not None:
+            self._running.cancel()
+            self._running = self._executor.submit(read_upstream, self._own_servers())
 
     def act(self, schedule: Schedule) -> None:
         if self._running is None:

@@ -1,9 +1,14 @@
 """Without systemd-resolved, the upstream servers come from files, and are never guessed."""
 
+from contextlib import closing
+from queue import SimpleQueue
+from time import monotonic
+
 import pytest
 
 from smeg.edges.dns import nameservers, resolved, upstream
-from smeg.edges.dns.upstream import is_upstream_known, read_upstream
+from smeg.edges.dns.upstream import UpstreamReader, is_upstream_known, read_upstream
+from smeg.schedule import Schedule
 
 CACHE, ROUTER, SPARE = "127.0.0.1", "198.51.100.53", "198.51.100.54"
 
@@ -45,3 +50,24 @@ def test_no_server_is_asked_if_resolved_runs_but_does_not_name_its_servers(monke
     found = read_upstream([])
     assert found.error
     assert found.scopes == found.for_endpoints == ()
+
+
+def test_servers_that_were_read_before_a_change_of_network_are_not_used(monkeypatch):
+    current, read, found = [(ROUTER, 53)], SimpleQueue(), []
+
+    def libc_resolvers():
+        servers = current.copy()
+        read.put(servers)
+        return servers
+
+    monkeypatch.setattr(resolved, "is_running", lambda: False)
+    monkeypatch.setattr(upstream, "libc_resolvers", libc_resolvers)
+    with closing(UpstreamReader((), list)) as reader:
+        reader.when_known(lambda known, now: found.extend(hosts(known.scopes)), 0.0)
+        read.get(timeout=10)
+        current[0] = (SPARE, 53)
+        reader.forget()
+        deadline = monotonic() + 10
+        while not found and monotonic() < deadline:
+            reader.act(Schedule(0.0))
+    assert found == [SPARE]
