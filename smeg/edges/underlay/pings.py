@@ -39,16 +39,18 @@ _MAX_REPLIES = 256
 
 
 class Echo:
-    """A socket for one echo request, which may be resent. If the socket cannot be opened, `send` returns False."""
+    """A socket for one echo request, which may be resent. If it cannot be opened or bound, `send` returns False."""
 
     def __init__(self, address: str, source: str = "::", mark: bytes = SELF_TEST_PREFIX) -> None:
         """`source` is the local address. The payload starts with `mark`, by which packet filters recognise it."""
         self._to = (address, 0)
         self._data = mark + os.urandom(12)
         self.socket: socket.socket | None = None
-        with suppress(OSError):
+        try:
             self.socket = _open_any_socket()
             self.socket.bind((source, 0))
+        except OSError:
+            self.close()
 
     def send(self) -> bool:
         """Send the request. Returns False if there is no route to the address, or no socket."""
@@ -73,6 +75,7 @@ class Echo:
     def close(self) -> None:
         if self.socket is not None:
             self.socket.close()
+        self.socket = None
 
 
 def ping_once(address: str, seconds: float, source: str = "::") -> float | None:
