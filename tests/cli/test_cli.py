@@ -27,7 +27,8 @@ from smeg.cli.daemon.service import service
 from smeg.cli.main import main
 from smeg.cli.sections import first_sentence, subcommands
 from smeg.errors import Problem
-from tests.cli.commands import ALL_COMMANDS, LONG, MEMBER, ROOT, STATUS, TOKEN, process, run
+from tests.cli.commands import ALL_COMMANDS, LONG, MADE, MEMBER, ROOT, STATUS, TOKEN, process, run
+from tests.documents.vectors import vectors
 from tests.helpers.canned_daemon import CannedDaemon
 from tests.helpers.variations import long_cases
 
@@ -376,3 +377,11 @@ def test_a_duration_that_is_too_long_is_named_as_it_was_typed(daemon: CannedDaem
     result = run(daemon, *typed.split())
     assert (result.exit_code, daemon.asked) == (1, [])
     assert result.stderr == f"error: {' '.join(typed.split()[-2:])} is too long\nhint: give at most {limit}\n"
+
+
+@pytest.mark.parametrize("is_member", [False, True])
+def test_an_expired_token_shows_a_wrong_clock_only_if_a_peer_accepted_it(daemon: CannedDaemon, is_member: bool) -> None:
+    daemon.answers = {"join-mesh": {**MADE, "already": is_member}, "list-meshes": {"meshes": []}}
+    done = run(daemon, "join-mesh", "-", stdin=vectors("internals/formats.md", "token")["text"])
+    assert done.exit_code == 0, done.stderr
+    assert ("clock" in done.stderr) is not is_member

@@ -66,7 +66,8 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     settings.show(membership, show_membership)
     if "other_tags" in membership:
         report_other_tags(membership["mesh"]["name"], membership["other_tags"], settings.ask)
-    report_clock_skew(request["token"])
+    if not membership.get("already"):
+        report_clock_skew(request["token"])
 
 
 def read_invitation(source: str | None) -> str | Code:
@@ -95,7 +96,9 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
 
 
 def report_clock_skew(token: str) -> None:
-    """Warn if, by this host's clock, the token that has just been accepted is outside its validity period."""
+    """Warn if, by this host's clock, a token that a peer has just accepted is outside its validity period.
+
+    No peer checks the token of a node that is a member already, so that one may really have expired."""
     try:
         invite = read_token(token).invite
     except LocalError:
@@ -103,7 +106,7 @@ def report_clock_skew(token: str) -> None:
         return
     now = int(time.time())
     if not invite.serial - TOLERATED_SKEW <= now <= invite.deadline + TOLERATED_SKEW:
-        ahead = now - invite.serial  # The serial number is the time of issue.
+        ahead = now - invite.serial  # The serial number is the time of issue, and most tokens are used at once.
         report("note", f"this host's clock is about {skew_text(ahead)}")
         report("hint", clock_correction_hint(ahead))
 

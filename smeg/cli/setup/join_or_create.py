@@ -68,7 +68,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
         token_cache.try_cache_token(invitation, request)
     else:
         token_cache.remove_cached_token(invitation)
-    report_clock_skew(request["token"])
+        report_clock_skew(request["token"])
     return {**membership, "left": left}
 
 
