@@ -128,7 +128,9 @@ def test_a_backup_opens_only_by_its_passphrase(monkeypatch: pytest.MonkeyPatch) 
     half, other = sealed[:-1], sealed.replace(b"backup 1", b"backup 2")
     header = sealed[: sealed.index(b"\n") + 1]
     without_body = header + blake2b(header, digest_size=32).digest()
+    too_costly = sealed[:-32].replace(b"scrypt 256 8 ", b"scrypt 65536 1 ")
     for data, passphrase, code in (
+        (too_costly + blake2b(too_costly, digest_size=32).digest(), PASSPHRASE, "backup-damaged"),
         (sealed, Secret(b"hauser"), "wrong-passphrase"),
         (half, PASSPHRASE, "backup-damaged"),
         (without_body, PASSPHRASE, "backup-damaged"),

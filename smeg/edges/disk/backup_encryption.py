@@ -76,9 +76,9 @@ def check_integrity(sealed: bytes) -> None:
 
 
 def _are_valid_scrypt_parameters(cost: int, blocks: int, parallel: int) -> bool:
-    is_power_of_two = cost > 1 and cost.bit_count() == 1
+    is_valid_cost = cost.bit_count() == 1 and 1 < cost.bit_length() <= 16 * blocks  # RFC 7914, section 2.
     memory_bytes = 128 * blocks * cost  # RFC 7914, section 5.
-    return is_power_of_two and 0 < memory_bytes <= _MAX_MEMORY and 0 < parallel <= _MAX_PARALLEL
+    return is_valid_cost and 0 < memory_bytes <= _MAX_MEMORY and 0 < parallel <= _MAX_PARALLEL
 
 
 def _damaged_error() -> LocalError:
