@@ -18,6 +18,7 @@ from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.transport import BACKLOG_SECONDS, Batch, Inbound, Transport
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import LocalError
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT
 from tests.edges.transports import HOST, MESH, Outside, until
 from tests.helpers.nodes import GENEROUS
 
@@ -187,3 +188,23 @@ def test_closing_leaves_no_thread_and_no_descriptor() -> None:
         server.transport.close()
         server.transport.close()
     assert held() == before
+
+
+def test_the_port_that_was_picked_can_be_asked_for(outside: Outside) -> None:
+    server, client = outside.pair()
+    server.transport.listen("*", server.transport.port)
+    assert client.transport.send(server.key, MESH, b"M", b"still connected")
+    assert until(lambda: server.messages, server, client)
+
+
+def test_a_message_of_a_closed_connection_does_not_get_the_round_trip_of_another(outside: Outside) -> None:
+    server, client = outside.pair()
+    (descriptor,) = server.transport._listener.connections._open
+    other = outside.tcp(outside.node())
+    assert client.transport.send(server.key, MESH, b"D", b"test me")
+    assert until(lambda: server.transport._listener.socket.poll(0))
+    client.transport.close()
+    assert until(lambda: not os.path.exists(f"/proc/self/fd/{descriptor}"))
+    with socket.socket(fileno=os.dup2(other.fileno(), descriptor)):
+        assert until(lambda: server.messages, server)
+    assert server.messages[0].rtt == UNKNOWN_RTT

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import random
 import resource
@@ -9,7 +10,7 @@ import socket
 import subprocess
 import sys
 import time
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 import zmq
@@ -22,7 +23,7 @@ from smeg.edges.gossip.listener import PROBLEM_HOLD_SECONDS
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident, server_address, until
+from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, drained, resident, server_address, until
 from tests.helpers.nodes import GENEROUS
 
 
@@ -320,3 +321,20 @@ def test_the_connection_of_a_former_member_has_the_timeout_of_a_stranger() -> No
         assert connections.cuts == 0
         connections.sweep(Schedule(115.0))
         assert connections.cuts == 1
+
+
+def test_a_port_that_is_taken_during_a_pause_is_reported_with_its_address(outside: Outside) -> None:
+    server = outside.node(address=HOST)
+    server.transport._listener._stop_accepting(0.0, errno.EMFILE)
+    with socket.socket() as other:
+        assert until(lambda: binds(other, server.transport.port))
+        other.listen()
+        server.step()
+    assert server.transport.problems()[-1].message == f"another process uses port {server.transport.port} at {HOST}"
+
+
+def binds(other: socket.socket, port: int) -> bool:
+    with suppress(OSError):
+        other.bind((HOST, port))
+        return True
+    return False

@@ -58,7 +58,8 @@ def tcp_info(descriptor: int) -> TcpInfo | None:
 
 
 def _read_tcp_info(descriptor: int, size: int) -> bytes | None:
-    with suppress(OSError), _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as tcp:
+    kind = socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
+    with suppress(OSError, ValueError), _wrap_descriptor(descriptor, *kind) as tcp:  # -1 raises ValueError.
         return tcp.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, size)
     return None
 

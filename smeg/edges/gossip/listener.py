@@ -95,6 +95,8 @@ class Listener:
         Unbinding closes an endpoint's connections. So if only the port changes, the previous port stays bound, and
         members can learn the new port over their existing connections.
         """
+        if (address, port) == (self._address, self.port):
+            return
         old_endpoint, only_port_changes = self._endpoint, address == self._address and port != 0
         if only_port_changes and self._previous_endpoint is not None and _port_of(self._previous_endpoint) == port:
             self._endpoint, self._previous_endpoint = self._previous_endpoint, None
@@ -157,7 +159,7 @@ class Listener:
             try:
                 self.socket.bind(self._endpoint)
             except zmq.ZMQError as error:
-                self._pause(_bind_error(error, self._endpoint, self.port).problem, schedule.now)
+                self._pause(_bind_error(error, self._address, self.port).problem, schedule.now)
             else:
                 self._resume()
 

@@ -369,5 +369,5 @@ class Transport:
             arrived_at = self._backlog_since if idle_time is None else time.monotonic() - idle_time
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:
-            message = replace(message, address=peer_address(head), rtt=round_trip(int(head.get(zmq.SRCFD))))
+            message = replace(message, address=peer_address(head), rtt=round_trip(descriptor))
         return message
