@@ -72,7 +72,7 @@ class _NameCache:
             for host in hosts & self._name_cache.keys():
                 resolved_at, addresses = self._name_cache[host]
                 if now - resolved_at >= MIN_REFRESH_INTERVAL:
-                    self._name_cache[host] = (min(resolved_at, now - CACHE_TIME), addresses)
+                    self._name_cache[host] = (_EXPIRED, addresses)
                     self._unresponsive.add(host)
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:

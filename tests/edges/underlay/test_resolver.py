@@ -2,6 +2,13 @@
 
 from __future__ import annotations
 
+import math
+import queue
+import time
+from pathlib import Path
+
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.underlay.resolver import MIN_REFRESH_INTERVAL, Resolver
 from tests.edges.underlay.lookups import dialling_order, endpoints_after_a_refresh
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
@@ -32,3 +39,21 @@ def test_after_a_move_names_are_looked_up_before_they_are_needed() -> None:
         host = world.host("laptop")
         host.run(["sh", "-ec", "touch /run/hosts; mount --bind /run/hosts /etc/hosts"])
         assert call_on(host, endpoints_after_a_refresh) == ["10.77.0.9:1"]
+
+
+def endpoints_after_resolving_again() -> list[str]:
+    resolver, updates, name = Resolver(), queue.SimpleQueue(), (Endpoint("home.test", 1),)
+    resolver.listen(lambda: updates.put(None))
+    for address, look_up in (("10.77.0.8", resolver.endpoints), ("10.77.0.9", resolver.resolve_again)):
+        Path("/etc/hosts").write_text(f"{address} home.test")
+        look_up(name, math.ceil(time.monotonic()) + MIN_REFRESH_INTERVAL)
+        updates.get(timeout=10)
+    return [str(each) for each in resolver.endpoints(name, time.monotonic())]
+
+
+def test_the_name_of_a_member_that_does_not_respond_is_looked_up_at_once() -> None:
+    with make_world() as world:
+        host = world.host("laptop")
+        host.run(["ip", "route", "add", "default", "via", "10.77.0.9"])
+        host.run(["sh", "-ec", "touch /run/hosts; mount --bind /run/hosts /etc/hosts"])
+        assert call_on(host, endpoints_after_resolving_again) == ["10.77.0.9:1"]
