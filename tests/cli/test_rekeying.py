@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from smeg.cli.diagnostics import connectivity
 from smeg.cli.membership import rotate_key
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
@@ -63,3 +64,12 @@ def test_the_new_address_is_noticed_however_the_mesh_was_named(daemon: CannedDae
     daemon.answers["members"] = {"members": []}
     done = run(daemon, "rotate-key", typed, "--timeout", "1s")
     assert done.exit_code == 0, done.stderr
+
+
+def test_members_with_the_same_name_are_all_pinged(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(connectivity, "ping_once", lambda address, *_: 0.01 if address == "fd00::8" else None)
+    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2"}
+    daemon.answers["list-meshes"] = {"meshes": [{"id": "p" * 32, "name": "paris", "address": "fd00::3"}]}
+    daemon.answers["members"] = {"members": [{"name": "pi", "address": f"fd00::{n}", "state": "alive"} for n in (7, 8)]}
+    result = json.loads(run(daemon, "--json", "rotate-key", "paris", "--timeout", "500ms").stdout)
+    assert (result["reached"], result["silent"]) == (["pi"], ["pi"])

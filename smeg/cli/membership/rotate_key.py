@@ -44,7 +44,7 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
     _await_new_address(settings, rotation, deadline)
     reached, unreachable = _ping_members(settings, mesh, members, str(rotation.get("address")), deadline)
-    # Fetch the row again, because right after the change it may still have had the old port.
+    # Fetch the row again, because it may still have had the old port. This asks once even after the deadline.
     row = _await_new_address(settings, rotation, deadline)
     details = {name: row.get(name) for name in ("interface", "port", "role")}
     result = {**rotation, **details, "reached": reached, "silent": unreachable}
@@ -77,10 +77,10 @@ def _end_overlap(settings: CliSettings, mesh: str, deadline: float) -> None:
 
 
 def _members_not_offline(settings: CliSettings, mesh: str) -> dict[str, str]:
-    """The addresses of the other members that may be alive, by name."""
+    """The names of the other members that may be alive, by address. Names are not unique."""
     rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
     others = [row for row in rows if row.get("self") is not True and row.get("state") in ("alive", "unknown")]
-    return {str(row.get("name")): str(row.get("address")) for row in others}
+    return {str(row.get("address")): str(row.get("name")) for row in others}
 
 
 def _ping_members(
@@ -88,13 +88,12 @@ def _ping_members(
 ) -> tuple[list[str], list[str]]:
     """Ping from `source` until each member has replied or is offline. Returns the names that replied, and the rest."""
     unreachable = members
-    reached: list[str] = []
     for _ in poll_until(deadline):
-        reached += ping_all(unreachable, _PING_TIMEOUT_SECONDS, source)
-        unreachable = {name: address for name, address in unreachable.items() if name not in reached}
+        replied = ping_all({address: address for address in unreachable}, _PING_TIMEOUT_SECONDS, source)
+        unreachable = {address: name for address, name in unreachable.items() if address not in replied}
         if not unreachable or unreachable.keys().isdisjoint(_members_not_offline(settings, mesh)):
             break
-    return reached, list(unreachable)
+    return [name for address, name in members.items() if address not in unreachable], list(unreachable.values())
 
 
 def _show_rotation(result: Rotated, row: MeshRow, unreachable: list[str]) -> None:
