@@ -74,6 +74,13 @@ def test_a_damaged_description_sets_its_mesh_aside_and_the_others_load(tmp_path:
     assert load(tmp_path / "state").meshes == (mesh(documents=(b"1",)), mesh(OTHER, documents=(b"2",)))
 
 
+def test_an_unknown_key_in_a_description_is_named_as_the_damage(tmp_path: Path) -> None:
+    keep(tmp_path / "state", mesh())
+    path = tmp_path / "state" / "meshes" / ID / "mesh.json"
+    path.write_text(path.read_text().replace('"keys": {', '"keys": {"other": "",'))
+    assert "an unknown key" in load(tmp_path / "state").problems[0].message
+
+
 @given(st.data())
 def test_no_changed_description_ever_loads_as_something_impossible(data: st.DataObject) -> None:
     with tempfile.TemporaryDirectory(dir=MEMORY) as folder:

@@ -190,7 +190,7 @@ def _check_required_fields(fields: object, mesh: str) -> None:
         raise ValueError("mesh.json has an invalid name, interface or port")
     has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*ROTATION_KEYS}
     if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
-        raise ValueError("mesh.json has too many keys, certificates or contacts")
+        raise ValueError("mesh.json has an unknown key, or too many certificates or contacts")
 
 
 def _unpack_list(value: object, entry: struct.Struct, what: str) -> tuple[Any, ...]:
