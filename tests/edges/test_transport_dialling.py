@@ -376,3 +376,11 @@ def test_a_node_that_has_moved_is_dialled_at_its_new_endpoint(outside: Outside) 
 
     assert until(lambda: len(client.events_of(Connected)) == 2, before, after, client)
     assert client.events_of(Connected)[-1] == Connected(after.key, after.at())
+
+
+def test_a_lost_connection_is_made_anew_at_the_first_of_the_new_endpoints(outside: Outside) -> None:
+    server, client = outside.pair()
+    client.transport.dial(server.key, (server.at(), Endpoint(HOST, free_port())), time.monotonic())
+    client.transport.set_keepalive(Limits(), time.monotonic())
+    assert until(lambda: len(client.events_of(Connected)) == 2, server, client)
+    assert not client.refusals()

@@ -164,9 +164,7 @@ class Dialler:
         if target is not None:
             target.wanted_at = now
             if distinct and distinct != target.endpoints:
-                target.endpoints = distinct
-                # The failure of a regular attempt advances `position`, so -1 makes the first endpoint the next.
-                target.position = -1 if target.attempt and not target.attempt.is_redial else 0
+                target.endpoints, target.position = distinct, 0
                 target.retry_at = min(target.retry_at, now + self._jittered(self._limits.min_backoff))
         elif distinct and len(self._targets) >= self._limits.max_outbound:
             self._events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
@@ -332,7 +330,7 @@ class Dialler:
             self._fail(target, attempt, Reason.CLOSED, now)
 
     def _fail(self, target: Target, attempt: Attempt, reason: Reason, now: float) -> None:
-        if not attempt.is_redial:
+        if not attempt.is_redial and attempt.endpoint == target.next_endpoint:  # The endpoints may have changed.
             target.position += 1
         self._end_and_back_off(target, attempt, ConnectFailed(target.curve, attempt.endpoint, reason), now)
 
@@ -353,7 +351,7 @@ class Dialler:
         target.retry_at = now + self._jittered(wait)
 
     def _reconnect(self, target: Target, attempt: Attempt, now: float) -> None:
-        """Retry the same endpoint. The backoff is reset if the connection was stable."""
+        """Retry the same endpoint, or the first of new ones. The backoff is reset if the connection was stable."""
         lifetime = now - (attempt.answered_at or now)
         if lifetime >= self._limits.stable_after:
             target.failures = 0
