@@ -9,8 +9,9 @@ from __future__ import annotations
 import struct
 import time
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
-from socket import AF_INET, AF_INET6, if_indextoname, if_nametoindex
+from socket import AF_INET, AF_INET6, if_nametoindex
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
@@ -29,6 +30,7 @@ from smeg.edges.netlink.requests import (
     number_in,
     text_attribute,
 )
+from smeg.edges.netlink.route_decoding import interface_name
 from smeg.edges.wireguard.errors import port_in_use, translate_errors
 from smeg.edges.wireguard.host_backend import HostBackend, check_key
 from smeg.edges.wireguard.preshared import NO_KEY, decode_preshared_key
@@ -202,7 +204,8 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
                 attribute(_PRESHARED_KEY, (peer.preshared or NO_KEY).reveal()),
             ]
             if peer.endpoint is not None:
-                header.append(attribute(_ENDPOINT, _encode_endpoint(peer.endpoint)))
+                with suppress(OSError):  # The link of a link-local endpoint may have gone.
+                    header.append(attribute(_ENDPOINT, _encode_endpoint(peer.endpoint)))
             for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_PER_PART):
                 prefixes = peer.allowed_ips[start : start + PREFIXES_PER_PART]
                 yield nested(0, (*header, nested(_ALLOWED_IPS, map(_encode_allowed_ip, prefixes))))
@@ -241,7 +244,10 @@ def _decode_endpoint(address: memoryview | None) -> Endpoint | None:
     if family == AF_INET:
         return Endpoint(str(IPv4Address(bytes(address[4:8]))), port)
     host, (scope,) = str(IPv6Address(bytes(address[8:24]))), U32.unpack_from(address, 24)
-    return Endpoint(f"{host}%{if_indextoname(scope)}" if scope else host, port)
+    if not scope:
+        return Endpoint(host, port)
+    zone = interface_name(scope)
+    return Endpoint(f"{host}%{zone}", port) if zone else None  # The link may have gone.
 
 
 def _decode_peer(key: bytes, parts: list[Attributes]) -> WgPeer:
