@@ -299,7 +299,7 @@ def duration_text(value: object) -> str:
     """A duration in seconds as text, in its two largest units."""
     if not isinstance(value, int | float) or not isfinite(value):
         return "-"
-    left = int(value)
+    left = max(0, int(value))
     parts = []
     for unit, length in (("d", 86400), ("h", 3600), ("m", 60), ("s", 1)):
         count, left = divmod(left, length)

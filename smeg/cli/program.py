@@ -46,7 +46,7 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 
 def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
     settings = context.ensure_object(CliSettings)
-    if value not in (None, False) and parameter.name is not None:
+    if value is not None and value is not False and parameter.name is not None:
         setattr(settings, parameter.name, value)
 
 

@@ -27,7 +27,7 @@ from smeg.steps.inviting import CODE_TOKEN_SECONDS
 from smeg.steps.joining import join_arguments
 
 _TRANSIENT_ERRORS = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping", "daemon-not-running")
-"""The errors after which the same token may still work."""
+"""The errors after which the same token may still work, for an hour (`CODE_TOKEN_SECONDS`). Each has a hint."""
 
 
 def join_request_for(ask: Ask, invitation: str | Code) -> JoinMeshRequest:

@@ -33,7 +33,7 @@ def warn_of_kill_switch() -> None:
 
 def stop_using_exit(config_file: Path | None) -> bool:
     """Remove the kill switch, and save a runtime override so that the next daemon uses no exit node. Returns whether
-    the exit node settings changed. Raises `LocalError`."""
+    the exit node settings changed; removing a leftover kill switch does not count. Raises `LocalError`."""
     config = load_config(config_file)
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
