@@ -37,10 +37,8 @@ def value_text(value: Any) -> str:
             return f"{{{', '.join(f'{name}: {value_text(item)}' for name, item in value.items())}}}"
         case bool():
             return "true" if value else "false"
-        case int():
-            return str(value)
-        case float():
-            return f"{value:g}"
+        case int() | float():
+            return str(value).removesuffix(".0")
         case tuple() | list() if len(value) == 1:
             return value_text(value[0])
         case tuple() | list():

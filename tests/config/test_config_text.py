@@ -200,3 +200,7 @@ def test_a_text_that_is_not_a_mapping_cannot_be_translated(text: str) -> None:
 @given(texts)
 def test_text_is_quoted_where_yaml_would_take_it_for_something_else(text: str) -> None:
     assert yaml.safe_load(value_text(text)) == text
+
+
+def test_a_duration_is_written_with_all_its_digits() -> None:
+    assert value_text((10.0, 0.1, 3599.875)) == "[10, 0.1, 3599.875]"
