@@ -401,3 +401,10 @@ def test_fresh_datagrams_from_another_port_do_not_move_a_way_back_that_the_clien
         behind.up()
     behind.router.outside = confirmed
     assert behind.down()
+
+
+def test_a_late_acknowledgement_for_an_earlier_offer_does_not_end_the_probing(pair: Pair) -> None:
+    assert not pair.beat()
+    pair.sender.negotiate(RECEIVER, PayloadKind.UDP_HEARTBEAT_ACK, [(1).to_bytes(4, "big")])
+    assert not pair.beat()
+    assert pair.sender.counts["bytes-out"] == FULL

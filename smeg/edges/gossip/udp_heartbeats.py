@@ -205,10 +205,9 @@ class HeartbeatChannel:
                 outbound.brief = True
             return
         (counter,) = expect(items, 4)
-        if outbound is not None and outbound.destination is None:
-            outbound.destination = outbound.tried.get(int.from_bytes(counter, "big"))
+        if outbound and outbound.destination is None and (tried := outbound.tried.get(int.from_bytes(counter, "big"))):
             # Skip the counters that are reserved for probing, whose datagrams the member would acknowledge.
-            outbound.counter, outbound.repeats = MAX_ATTEMPTS, 0
+            outbound.destination, outbound.counter, outbound.repeats = tried, MAX_ATTEMPTS, 0
 
     def send(
         self, curve: bytes, mesh: str, beat: bytes, candidates: Callable[[], Iterable[Destination]], now: float
