@@ -130,6 +130,17 @@ with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as line:
     line.send(bytes.fromhex("0400000007000000") + b"by tcp".ljust(24))
     rules.close()
 """
+FAILED_REMOVAL = """
+from smeg.edges.firewalls.nftables import has_table
+subprocess.run("nft add table netdev smeg-relay-7", shell=True, check=True)
+rules = RelayOffload(7)
+subprocess.run("mount --bind /bin/false $(command -v nft)", shell=True, check=True)
+rules.set([])
+assert has_table("netdev", "smeg-relay-7")
+subprocess.run("umount $(command -v nft)", shell=True, check=True)
+rules.set([])
+assert not has_table("netdev", "smeg-relay-7")
+"""
 REFUSED = """
 rules = RelayOffload(7)
 assert rules.set([Flow(Endpoint("10.77.0.1", 51820), 5, Endpoint("10.77.0.9", 51820))]) == frozenset()
@@ -273,3 +284,7 @@ def test_packets_from_a_gossip_connection_are_relayed_like_others(hosts: dict[st
 @pytest.mark.parametrize("without", ["mount --bind /dev/null $(command -v nft) &&", "unshare --user"])
 def test_nothing_is_passed_on_where_nft_is_missing_or_refuses(hosts: dict[str, Host], without: str) -> None:
     hosts["relay"].run(["unshare", "--mount", "sh", "-c", f'{without} "$@"', "sh", *python(REFUSED)])
+
+
+def test_a_failed_removal_of_the_rules_is_tried_again(hosts: dict[str, Host]) -> None:
+    hosts["relay"].run(["unshare", "--mount", *python(FAILED_REMOVAL)])

@@ -109,10 +109,10 @@ class RelayOffload:
         return relay_rules.listed_flows(listed.output) if listed.worked else frozenset()
 
     def close(self) -> None:
-        """Remove all rules."""
+        """Remove all rules. After a failure, the next call tries again."""
         if self._written != EMPTY_RULESET:
             run(["nft", "-f", "-"], self._removal)
-            self._written = EMPTY_RULESET
+            self._written = None if has_table("netdev", self._table) else EMPTY_RULESET
 
 
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:
