@@ -16,7 +16,7 @@ from smeg.api.schemas import body_model
 from smeg.cli import parameters
 from smeg.commands.invitations import InviteRequest
 from smeg.config.configuration import parse
-from smeg.config.values import endpoint, listening_endpoint, prefix, read_prefix_rule
+from smeg.config.values import address, endpoint, listening_endpoint, prefix, read_prefix_rule
 from smeg.dns_labels import label
 from smeg.edges.system import argument_types
 from smeg.notation import duration, duration_text, number, read_boolean, seconds, size, whole_number
@@ -91,6 +91,8 @@ LISTENING = {
     ":9478": "[::]:9478",
     "[::1]:9478": "[::1]:9478",
     "192.0.2.1:9478": "192.0.2.1:9478",
+    "0": "127.0.0.1:0",
+    "127.0.0.1:0": "127.0.0.1:0",
 }
 PREFIXES = {"2001:db8::/32": "2001:db8::/32", "2001:DB8:0:0::/32": "2001:db8::/32", "fd00::1/128": "fd00::1/128"}
 RULES = {"2001:db8::/32": "2001:db8::/32", "!2001:db8::/32": "!2001:db8::/32", "! ::/0": "!::/0"}
@@ -145,6 +147,7 @@ REFUSED: tuple[tuple[Callable[[str], object], str, str], ...] = (
     (read_boolean, "1", "did you mean true?"),
     (read_boolean, "disabled", "did you mean false?"),
     (read_boolean, "perhaps", "neither true nor false"),
+    (address, "2001:db8::1:51800", "did you mean [2001:db8::1]:51800?"),
 )
 
 
@@ -163,6 +166,12 @@ def test_an_ambiguous_value_is_refused_with_a_suggestion(
 ) -> None:
     with pytest.raises(ValueError, match=re.escape(said)):
         read(written)
+
+
+@pytest.mark.parametrize("written", ["51800", "192.0.2.1:51800", "[::1]:51800"])
+def test_brackets_are_suggested_only_around_an_ipv6_address(written: str) -> None:
+    with pytest.raises(ValueError, match=r"is not an IP address$"):
+        address(written)
 
 
 @QUICK

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from difflib import get_close_matches
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
@@ -64,7 +65,7 @@ def public_endpoint(text: str) -> HostPort:
     return found
 
 
-def host_and_port(text: str) -> HostPort:
+def host_and_port(text: str, lowest_port: int = 1) -> HostPort:
     """Like `public_endpoint`, but accepts any address."""
     if text.count(":") > 1 and not text.startswith("["):
         return HostPort(str(address(text)))
@@ -75,7 +76,7 @@ def host_and_port(text: str) -> HostPort:
         raise ValueError(f"{short_repr(text)} is not an endpoint{suggestion}")
     digits = found["port6"] or found["port"]
     port = int(digits) if digits else None
-    if port is not None and not 1 <= port <= 65535:
+    if port is not None and not lowest_port <= port <= 65535:
         raise ValueError(f"{short_repr(text)} has a port out of range")
     if found["v6"] is not None:
         if ":" not in found["v6"]:
@@ -116,7 +117,8 @@ def _address_suggestion(text: str) -> str:
         return f", as a part of it begins with 0 (did you mean {decimal}?)"
     before, _, last = text.rpartition(":")
     if last.isdecimal() and len(last) == 5:  # Too long for a group of an IPv6 address, so probably a port.
-        return f" (did you mean [{before}]:{last}?)"
+        with suppress(ValueError):
+            return f" (did you mean [{IPv6Address(before)}]:{last}?)"
     return ""
 
 
@@ -276,10 +278,9 @@ def _is_ipv4(text: str) -> bool:
 
 def _prefix_suggestion(text: str) -> str:
     """If the text is a prefix with host bits set, a hint that suggests the masked prefix."""
-    try:
+    with suppress(ValueError):
         return f" (did you mean {ip_network(text, strict=False)}?)"
-    except ValueError:
-        return ""
+    return ""
 
 
 def read_prefix_rule(value: str | None) -> PrefixRule:
@@ -307,7 +308,7 @@ def listening_endpoint(value: str | None) -> HostPort:
         return HostPort("127.0.0.1", _check_range(notation.whole_number(value), 0, 65535))
     text = normalised_text(value)
     with_host = re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)  # `*:PORT` and `:PORT` become `[::]:PORT`.
-    return _require_address_and_port(host_and_port(with_host), value)
+    return _require_address_and_port(host_and_port(with_host, lowest_port=0), value)
 
 
 def dns_server(value: str | None) -> HostPort:
