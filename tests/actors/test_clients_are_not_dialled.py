@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import resource
 import socket
 from collections.abc import Iterator
 from contextlib import closing
@@ -18,6 +19,7 @@ from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
 from smeg.edges.gossip.zmq_sockets import open_monitor
 from smeg.edges.system.sockets import is_readable
+from smeg.schedule import Schedule
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, Observer, Processes, at, members
 from tests.actors.watched_peers import processes as processes
 from tests.edges.transports import HOST, free_port
@@ -93,3 +95,14 @@ def test_a_tested_peer_cannot_send_a_frame_of_any_size(monkeypatch: pytest.Monke
             assert server.poll(GENEROUS * 1000, zmq.POLLOUT)
             server.send(bytes(MAX_FRAME + 1))
             assert monitor.poll(GENEROUS * 1000)
+
+
+def test_a_request_for_a_test_is_ignored_when_no_descriptor_is_left() -> None:
+    request = m.DialBack(HOME.id, members(HOME, {PEER: ()}).members[PEER.key], 1, HOST, secret("dial-back"))
+    dial_backs, (soft, hard) = dial_back.DialBacks(OBSERVER.curve), resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))
+    try:
+        dial_backs.begin(request, lambda *_: (), 0.0)
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+    assert dial_backs.poll(Schedule(0.0)) == []

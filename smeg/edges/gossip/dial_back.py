@@ -13,7 +13,7 @@ import os
 import socket
 import time
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import zmq
 
@@ -49,20 +49,26 @@ Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 
 
 class DialBackAttempt:
-    """One test. Construction opens its sockets and starts dialling."""
+    """One test. Construction opens its sockets and starts dialling, or raises `OSError` or `ZMQError`."""
 
     def __init__(self, own_key: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
         self.request = request
         self.gossip, self.wireguard = _endpoints_to_test(request, resolve, now)
-        self.echo = Echo(request.ping_address, mark=ROUTINE_TEST_PREFIX) if request.ping_address else None
         timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
-        self.deadline = now + timeout if self.gossip.endpoints or self.echo is not None else now
+        self.deadline = now + timeout if self.gossip.endpoints or request.ping_address else now
         self.probe_at = now
         families = {family_of(endpoint.host) for endpoint in self.wireguard.endpoints}
-        self.udp_sockets = {each: underlay_socket(each, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for each in families}
-        self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
-        self.dealer = _open_dealer(self.context, own_key, server_key=request.member.certified.curve)
-        self.monitor = open_monitor(self.context, self.dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
+        with ExitStack() as opened:
+            self.echo = Echo(request.ping_address, mark=ROUTINE_TEST_PREFIX) if request.ping_address else None
+            if self.echo is not None:
+                opened.callback(self.echo.close)
+            kind = socket.SOCK_DGRAM | socket.SOCK_NONBLOCK
+            self.udp_sockets = {each: opened.enter_context(underlay_socket(each, kind)) for each in families}
+            self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+            opened.callback(self.context.destroy, linger=0)
+            self.dealer = _open_dealer(self.context, own_key, server_key=request.member.certified.curve)
+            self.monitor = open_monitor(self.context, self.dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
+            self._opened = opened.pop_all()
         for endpoint in self.gossip.endpoints:
             self.dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
             with suppress(zmq.ZMQError):
@@ -100,11 +106,7 @@ class DialBackAttempt:
         return m.DialledBack(request.mesh, member, request.number, result, self.ping_answered, request.address)
 
     def close(self) -> None:
-        for udp in self.udp_sockets.values():
-            udp.close()
-        if self.echo is not None:
-            self.echo.close()
-        self.context.destroy(linger=0)
+        self._opened.close()
 
     def _send_handshakes(self) -> None:
         key = self.request.member.certified.wireguard
@@ -154,7 +156,8 @@ class DialBacks:
 
     def begin(self, request: m.DialBack, resolve: Resolve, now: float) -> None:
         if len(self._attempts) < MAX_DIAL_BACKS:
-            self._attempts.append(DialBackAttempt(self._own_key, request, resolve, now))
+            with suppress(OSError, zmq.ZMQError):  # Without free descriptors, the request is ignored, too.
+                self._attempts.append(DialBackAttempt(self._own_key, request, resolve, now))
 
     def poll(self, schedule: Schedule) -> list[m.DialledBack]:
         """Advance all attempts. Closes the finished ones and returns their results."""
