@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from ipaddress import IPv6Network
+from itertools import product
 from threading import Lock
 
 from smeg.edges.system.interfaces import outside_ipv6
@@ -37,7 +38,7 @@ from smeg.model.tunnels.interface import Table
 from smeg.replacing import replace
 
 _move_lock = Lock()
-"""Held while routes move between tables, because each interface's thread moves the routes of all meshes."""
+"""Held to move or remove routes and to set MTUs, because each interface's thread moves the routes of all meshes."""
 
 
 class Routes:
@@ -67,24 +68,26 @@ class Routes:
     def remove(self, link: Link, table: Table, prefix: IPv6Network) -> None:
         """Remove a prefix's route, and its MTU route if it has one. Call `reconcile_tables` afterwards."""
         table_ids = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_table_id(table, link.index),)
-        has_mtu = any((table_id, prefix) in self._mtu_routes for table_id in table_ids)
-        for metric in (MTU_METRIC, METRIC) if has_mtu else (METRIC,):
-            for table_id in table_ids:
+        mtu_routes = self._mtu_routes & {(table_id, prefix) for table_id in table_ids}
+        with _move_lock:
+            for metric, table_id in product((MTU_METRIC, METRIC) if mtu_routes else (METRIC,), table_ids):
                 self._ip.remove_route(KernelRoute(table_id, prefix, link.index, metric))
+        self._mtu_routes -= mtu_routes
 
     def set_mtus(self, link: Link, mtus: Mapping[tuple[Table, IPv6Network], int]) -> None:
         """Set the path MTU of exactly these prefixes. Each gets an extra route with the MTU and a lower metric."""
-        routes = [route for route in self._ip.routes() if route.index == link.index]
-        main = OVERLAY_TABLE if any(route.table == OVERLAY_TABLE for route in routes) else MAIN_TABLE
-        existing = {route for route in routes if route.metric == MTU_METRIC}
-        wanted = set()
-        for (table, prefix), mtu in mtus.items():
-            table_id = main if table is Table.MAIN else _table_id(table, link.index)
-            wanted.add(KernelRoute(table_id, prefix, link.index, MTU_METRIC, mtu))
-        for route in existing - wanted:
-            self._ip.remove_route(route)
-        for route in wanted - existing:
-            self._ip.add_route(route, link.name)
+        with _move_lock:
+            routes = [route for route in self._ip.routes() if route.index == link.index]
+            main = OVERLAY_TABLE if any(route.table == OVERLAY_TABLE for route in routes) else MAIN_TABLE
+            existing = {route for route in routes if route.metric == MTU_METRIC}
+            wanted = set()
+            for (table, prefix), mtu in mtus.items():
+                table_id = main if table is Table.MAIN else _table_id(table, link.index)
+                wanted.add(KernelRoute(table_id, prefix, link.index, MTU_METRIC, mtu))
+            for route in existing - wanted:
+                self._ip.remove_route(route)
+            for route in wanted - existing:
+                self._ip.add_route(route, link.name)
         self._mtu_routes = {(route.table, _prefix(route)) for route in wanted}
 
     def has_misplaced(self, routes: Sequence[KernelRoute]) -> bool:
