@@ -68,7 +68,7 @@ def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]
             valid[name] = msgspec.convert(value, field.type)
         except msgspec.ValidationError as error:
             raise _bad_argument(f"{name}: {str(error)[:80]}", choices_of(field.type)) from None
-        if isinstance(value, int) and (reason := range_error(constraints_of(field.type), value)):
+        if isinstance(value, int | float) and (reason := range_error(constraints_of(field.type), value)):
             raise _bad_argument(f"{name}: {value} {reason}")
     return cast("A", valid)
 

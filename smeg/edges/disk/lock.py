@@ -56,6 +56,7 @@ def _is_clean_up_process(pid: str) -> bool:
 
 
 def is_locked(folder: Path) -> bool:
+    """The probe holds a free lock for an instant. A daemon that starts just then tries again."""
     try:
         descriptor = os.open(folder / LOCK_FILE, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
     except OSError:
