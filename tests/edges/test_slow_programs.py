@@ -1,5 +1,8 @@
 """The failure of a program gets the remedy that fits it."""
 
+import pytest
+
+from smeg.edges.firewalls.firewalld import RELOAD, Policy
 from smeg.edges.system.commands import run
 from smeg.problems.nftables import nft_remedy
 
@@ -18,3 +21,13 @@ def test_an_error_is_understood_in_any_language(monkeypatch):
     monkeypatch.setenv("LC_ALL", "de_DE.UTF-8")
     monkeypatch.setenv("LANGUAGE", "de")
     assert nft_remedy(run(["cat", "/nowhere"]).error) == "nft_refuses"
+
+
+@pytest.mark.parametrize(("error", "reloads"), [("INVALID_POLICY: smegmesh", True), ("Did not receive a reply", False)])
+def test_firewalld_is_reloaded_only_if_it_lacks_the_policy(tmp_path, monkeypatch, error, reloads):
+    program, calls = tmp_path / "firewall-cmd", tmp_path / "calls"
+    program.write_text(f'#!/bin/sh\necho "$*" >>{calls}\ncase "$*" in *--list-rich*) echo {error} >&2; exit 1; esac')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert Policy()._set_rules({"rule"}, remove_unknown=False) == (({"rule"}, "") if reloads else (set(), error))
+    assert (RELOAD in calls.read_text()) == reloads

@@ -79,10 +79,10 @@ class Policy:
         """Returns the rules that the policy has afterwards, and an error message."""
         listing = [f"--policy={POLICY}", "--list-rich-rules"]
         listed = run(["firewall-cmd", *listing], timeout=_COMMAND_TIMEOUT)
-        if not listed.worked:  # The policy does not exist yet.
+        if not listed.worked:
             if not wanted:
                 return set(), ""
-            if error := _create_policy():
+            if error := (_create_policy() if "INVALID_POLICY" in listed.error else listed.error):
                 return set(), error
         present = _parse_rules(listed.output)
         obsolete = (present & self._added) - wanted
