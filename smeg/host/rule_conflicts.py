@@ -49,11 +49,12 @@ class RulePreemption:
 
 
 def conflicting_vpn_problem(facts: HostFacts, families: Collection[int]) -> Problem | None:
-    """The problem if a foreign VPN prevents these IP versions from using an exit node. That includes a VPN whose rule
-    follows the exit node's rules, because each of the two tunnels would run through the other."""
+    """The problem if a foreign VPN prevents these IP versions from using an exit node. If IPv4 is among them, that
+    includes a VPN whose rule follows the exit node's rules, because each tunnel would run through the other."""
     for family, rules in facts.foreign_rules.items():
         diversion = rules.diversion
-        if family in families and diversion and (diversion.is_tunnel or diversion.priority < EXIT_RULES.stop):
+        would_loop = 4 in families and diversion and diversion.is_tunnel
+        if family in families and diversion and (would_loop or diversion.priority < EXIT_RULES.stop):
             message = f"this host cannot use an exit node, because {_describe(diversion, family)}"
             return EXIT_DIVERTED.problem(message, interface=diversion.interface)
     return None
@@ -66,7 +67,7 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
         message = f"the routing rule for the main table is missing for {' and '.join(f'IPv{each}' for each in missing)}"
         commands = " && ".join(f"ip -{family} rule add priority 32766 lookup main" for family in missing)
         yield MAIN_RULE_MISSING.problem(message, commands=commands)
-    if layout.ipv4_uses_exit and (problem := conflicting_vpn_problem(facts, layout.exit_families)):
+    if problem := conflicting_vpn_problem(facts, layout.exit_families):
         yield problem
     for family, rules in facts.foreign_rules.items():
         diversion, has_shares = rules.diversion, any(each.version == family for each in layout.remote_subnets)

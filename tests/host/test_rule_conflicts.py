@@ -1,7 +1,10 @@
 """smegmesh overtakes the rule of another VPN, but does not race it."""
 
-from smeg.host.rule_conflicts import RulePreemption
-from smeg.model.host_setup.kernel_routing import FullTunnelRule
+from smeg.host.layout import Layout
+from smeg.host.routing_rules import EXIT_RULES
+from smeg.host.rule_conflicts import RulePreemption, rule_problems
+from smeg.model.host_setup.host_plan import HostFacts, HostSettings
+from smeg.model.host_setup.kernel_routing import ForeignRuleSummary, FullTunnelRule
 
 
 def vpn(priority):
@@ -19,3 +22,14 @@ def test_a_program_that_keeps_overtaking_wins_until_its_rule_goes():
 def test_a_vpn_that_moves_rarely_is_overtaken_down_to_priority_3():
     overtaking = RulePreemption()
     assert [overtaking.update(vpn(10 - n), 30 * n) for n in range(6)] == [10, 9, 8, 7, 6, None]
+
+
+def test_if_only_ipv6_uses_an_exit_node_a_vpn_that_takes_ipv6_first_is_reported():
+    def codes(family, priority, has_kill_switch=True):
+        facts = HostFacts(foreign_rules={family: ForeignRuleSummary(diversion=vpn(priority))})
+        return [problem.code for problem in rule_problems(Layout(HostSettings(), (), facts, has_kill_switch))]
+
+    assert codes(6, EXIT_RULES.start - 1) == ["exit-diverted"]
+    assert codes(6, EXIT_RULES.start - 1, has_kill_switch=False) == []
+    assert codes(4, EXIT_RULES.start - 1) == []
+    assert codes(6, 32765) == []
