@@ -109,7 +109,7 @@ def _bind_errors(config: Config) -> dict[tuple[str, int], str]:
 
 
 def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
-    family = socket.AF_INET if "." in address else socket.AF_INET6
+    family = socket.AF_INET if "." in address or (address == "*" and ipv6_state() == "absent") else socket.AF_INET6
     try:
         with socket.socket(family, kind) as probe:
             if kind is socket.SOCK_STREAM:
@@ -117,7 +117,7 @@ def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if family is socket.AF_INET6:
                 probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-            probe.bind(("::" if address == "*" else address, port))
+            probe.bind(("" if address == "*" else address, port))
     except OSError as error:
         return error.strerror or str(error)
     return ""

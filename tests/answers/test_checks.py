@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,6 +19,7 @@ from smeg.answers.doctor.checks import CHECKS, WIREGUARD_OVERHEAD, DaemonFacts, 
 from smeg.answers.doctor.findings import Firewall, MeshPortTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
+from smeg.edges import host_facts
 from smeg.edges.host_facts import collect_facts
 from smeg.errors import Problem
 from smeg.replacing import replace
@@ -371,3 +373,15 @@ def test_the_names_of_members_endpoints_are_looked_up(daemon: CannedDaemon) -> N
     assert dns["message"].endswith("localhost")
     daemon.answers["members"] = Problem("busy", "busy", "")
     assert typed(daemon, "doctor").exit_code in (0, 3)
+
+
+def test_a_free_port_is_usable_on_a_kernel_without_ipv6(monkeypatch: pytest.MonkeyPatch) -> None:
+    class OnlyIpv4(socket.socket):
+        def __init__(self, family: int = -1, *more: Any, **named: Any) -> None:
+            if family == socket.AF_INET6:
+                raise OSError(errno.EAFNOSUPPORT, "Address family not supported by protocol")
+            super().__init__(family, *more, **named)
+
+    monkeypatch.setattr(socket, "socket", OnlyIpv4)
+    monkeypatch.setattr(host_facts, "ipv6_state", lambda: "absent")
+    assert host_facts._bind_error(socket.SOCK_DGRAM, "*", 0) == ""
