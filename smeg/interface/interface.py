@@ -61,7 +61,7 @@ class Interface:
         self._is_as_planned = False
         """Whether the cached peers are the `planned` ones. Then only the peers that a plan changes are compared."""
         self.needs_plan = False
-        """Whether peers have to be reset, or `send_keepalives` has failed. A failure of `apply` does not set it."""
+        """Whether peers have to be reset, or `send_keepalives` has failed. Callers retry a failed `apply`."""
         self._to_reset: set[bytes] = set()
         self._keepalive_counts = Counter[bytes]()
         self.operation_counts = Counter(dict.fromkeys(KINDS.values(), 0))
@@ -117,7 +117,6 @@ class Interface:
             keys = self._peers_to_compare(model, wanted)
             configured = {key: peer.endpoint for key in keys if (peer := self.planned.get(key)) and peer.endpoint}
             removals = tuple(RemovePeer(key) for key in sorted(self._to_reset) if key in model.peers)
-            self._to_reset.clear()
             model.apply(removals)
             operations = compute_operations(model, wanted, configured, keys)
             added = sorted(key for key in keys if key in wanted.peers and key not in model.peers)
@@ -128,6 +127,7 @@ class Interface:
                 with suppress(LocalError):
                     self.close()
             raise
+        self._to_reset.clear()
         model.apply(operations)
         self._cached = model
         self.addresses = wanted.addresses
@@ -209,7 +209,7 @@ class Interface:
 
     def send_keepalives(self, endpoints: Mapping[bytes, Endpoint | None], restart: bool = False) -> None:
         """Make WireGuard send a keepalive to these peers, and keep these endpoints. None leaves an endpoint as it is.
-        `restart`: remove the peers first, so that a handshake starts at once."""
+        `restart`: remove the peers first, so that a handshake starts at once. Then each needs an endpoint."""
         backend, cached = self.backend, self.peers
         peers = [replace(cached[key], endpoint=endpoint) for key, endpoint in endpoints.items() if key in cached]
         if backend is None or not peers:

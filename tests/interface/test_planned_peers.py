@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.certificates import Role
+from smeg.errors import LocalError
 from smeg.interface.desired_state import desired_state
 from smeg.interface.operations import difference
 from smeg.model.tracked_map import changed_keys
@@ -86,3 +87,18 @@ def test_a_join_or_a_death_plans_a_few_members_of_hundreds(role: Role, monkeypat
         assert changed_keys(before.peers, state.peers)
         before = state
     assert max(planned) < 20
+
+
+def test_a_peer_is_still_reset_after_a_plan_has_failed(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(operations: object) -> None:
+        raise LocalError("device-failed", "the device is busy")
+
+    mesh = ChangingMesh(1, Role.PEER, 4)
+    state = apply(mesh)
+    key = min(state.peers)
+    mesh.interface.reset_peers([key])
+    monkeypatch.setattr(mesh.backend, "apply", refuse)
+    with pytest.raises(LocalError):
+        mesh.interface.apply(state)
+    monkeypatch.undo()
+    assert [mesh.interface.apply(state)[1] for _ in range(2)] == [[key], []]
