@@ -23,7 +23,7 @@ CHECK_INTERVAL = 30.0
 """Seconds between two checks that the router still has the mappings. A short lifetime shortens the interval."""
 MIN_CHECK_INTERVAL = 4.0
 MAX_SILENCE = 120.0
-"""Seconds for which an unresponsive router is assumed to still have the mappings."""
+"""Seconds for which an unresponsive router is assumed to still have the mappings, unless they expire sooner."""
 
 
 class PortMappings:
@@ -40,13 +40,12 @@ class PortMappings:
         """One per protocol. The one that worked last comes first."""
         self._requested: set[InternalPort] = set()
         self._leases: dict[InternalPort, Lease] = {}
-        self._renew_at = 0.0
-        self._responded_at = 0.0
+        self._renew_at = self._expires_at = self._responded_at = 0.0
 
     def keep_open(
         self, wanted: Collection[InternalPort], optional: Collection[InternalPort] = ()
     ) -> dict[InternalPort, Endpoint]:
-        """Map exactly these ports, and return the external endpoint of each. Raises `LocalError`.
+        """Map exactly these ports (at least one), and return the external endpoint of each. Raises `LocalError`.
 
         `optional` ports may be missing from the result. Each requests the same external port as the `wanted` port with
         its number. While nothing changes, a call costs only one request.
@@ -86,7 +85,7 @@ class PortMappings:
 
     def _verify_mappings(self, wanted: Collection[InternalPort], optional: Collection[InternalPort]) -> bool:
         """Renew one mapping, whose response reveals a router restart or a new external address. Returns whether all
-        mappings are still valid and not yet due for renewal."""
+        mappings are still valid and, if the router responds, not yet due for renewal."""
         if not self._leases or self._requested != {*wanted, *optional}:
             return False
         port = next(iter(wanted))
@@ -96,7 +95,7 @@ class PortMappings:
         except RemoteError:
             return False
         if renewed is None:
-            return clock() < self._responded_at + MAX_SILENCE
+            return clock() < min(self._responded_at + MAX_SILENCE, self._expires_at)
         self._responded_at = clock()
         lost = self._clients[0].take_lost_flag()
         return renewed.endpoint == endpoint and not lost and clock() < self._renew_at
@@ -125,7 +124,8 @@ class PortMappings:
         self._clients.insert(0, client)
         self._leases = leases
         now = self._responded_at = clock()
-        self._renew_at = now + min((each.seconds or self._lifetime) for each in leases.values()) / 2
+        lifetime = min((each.seconds or self._lifetime) for each in leases.values())
+        self._renew_at, self._expires_at = now + lifetime / 2, now + lifetime
         client.take_lost_flag()  # All mappings are new, so an earlier loss no longer matters.
 
     def _map_with(

@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.routers import port_mapping
 from smeg.errors import LocalError
 from tests.edges.routers.emulated_router import (
     DESCRIPTION,
+    NONCE,
     OUTSIDE,
     PORT,
     EmulatedRouter,
@@ -68,3 +70,18 @@ def test_the_words_of_a_router_are_shown_as_one_short_line(router: EmulatedRoute
     assert "full" in message
     assert message.isprintable()
     assert len(message) < 300
+
+
+@pytest.mark.parametrize(("lease", "lasts"), [(30, 30), (3600, port_mapping.MAX_SILENCE)])
+def test_a_silent_router_is_not_trusted_beyond_the_lease(
+    router: EmulatedRouter, monkeypatch: pytest.MonkeyPatch, lease: int, lasts: float
+) -> None:
+    now, mappings = 0.0, port_mapping.PortMappings(NONCE)
+    monkeypatch.setattr(port_mapping, "clock", lambda: now)
+    router.pcp = pcp_answer(seconds=lease)
+    mappings.keep_open([PORT])
+    router.pcp, now = b"", lasts - 1
+    assert mappings.keep_open([PORT]) == {PORT: OPENED}
+    now = lasts + 1
+    with pytest.raises(LocalError, match="does not answer"):
+        mappings.keep_open([PORT])
