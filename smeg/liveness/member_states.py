@@ -72,7 +72,9 @@ class StateUpdate:
         return self.epoch + 1 if self.state is MemberState.DAEMON_DOWN else self.epoch
 
     def digest(self) -> int:
-        """A 32-bit hash of the member and its state."""
+        """A 32-bit hash of the member and its state. 0 for `ALIVE`, because only failures count."""
+        if self.state is MemberState.ALIVE:
+            return 0
         return int.from_bytes(blake2b(self.member + bytes([self.state]), digest_size=4).digest(), "big")
 
 
@@ -106,6 +108,7 @@ class MemberStates:
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
         self._forgotten: Container[NodeKey] = ()
         self.reports_of_forgotten: dict[NodeKey, StateUpdate] = {}
+        """The newest update about each forgotten node, even if it is `ALIVE`."""
         self.digest = 0
         """The XOR of the digests of all reports, so equal on two nodes with the same reports."""
         self._pruned_in_epoch: dict[NodeKey, int] = {}
@@ -229,11 +232,8 @@ class MemberStates:
         before = self.reports_of_forgotten.get(update.member)
         if update.member not in self._forgotten or (before is not None and update.precedence <= before.precedence):
             return
-        if before is not None:
-            self.digest ^= self.reports_of_forgotten.pop(update.member).digest()
-        if update.state is not MemberState.ALIVE:
-            self.reports_of_forgotten[update.member] = update
-            self.digest ^= update.digest()
+        self.reports_of_forgotten[update.member] = update
+        self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
 
     def _record_failure(self, update: StateUpdate, now: float) -> None:
         key = update.member

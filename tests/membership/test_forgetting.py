@@ -57,3 +57,16 @@ def test_beside_older_releases_the_digest_of_the_deaths_includes_the_forgotten()
     assert not newer.pruned
     newer.set_forgotten(())
     assert newer.digest == 0
+
+
+def test_the_order_of_the_updates_about_a_forgotten_node_does_not_matter() -> None:
+    death, refutation = StateUpdate(DEAD.key, 0, 5, MemberState.DEAD), StateUpdate(DEAD.key, 1, 5, MemberState.ALIVE)
+    for order in ((refutation, death), (death, refutation)):
+        states = MemberStates(0.0)
+        states.set_forgotten({DEAD.key})
+        for update in order:
+            states.merge_if_forgotten(update)
+        assert states.digest == 0
+        assert list(states.reports_of_forgotten.values()) == [refutation], "a repair passes the refutation on"
+        states.set_forgotten(())
+        assert states.digest == 0
