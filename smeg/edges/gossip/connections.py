@@ -43,7 +43,7 @@ _PING_BYTES_RATE = 64.0
 
 class _Connection(Struct):
     started_at: float
-    """When it was accepted or, for a former member's connection, demoted."""
+    """When it was accepted or, for a former member's connection, demoted. Its allowance for pings restarts too."""
     address: str
     delivered: int = 0
     curve: bytes = b""

@@ -79,7 +79,7 @@ class Sender:
         self, curve: bytes, inbound: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float
     ) -> None:
         """Send a message over the outbound connection to `curve` and over each routing id in `inbound`. Raises
-        `RemoteError` if the message is malformed."""
+        `RemoteError` if the message is malformed, which would be a bug: callers send payloads of a fixed size."""
         connections = [(self._server, routing_id) for routing_id in inbound]
         if (outbound_id := self._dialler.routing_id(curve)) is not None:
             self._dialler.mark_used(outbound_id, now)

@@ -40,7 +40,8 @@ Decide = Callable[[bytes, float], ZapStatus]
 
 class AccessPolicy:
     """Allows members up to the connection limit. Non-members, including evicted nodes, are rate-limited, and their
-    limit `max_non_members` shrinks by one for every two member connections."""
+    limit `max_non_members` shrinks by one for every two member connections. The limits are approximate: a
+    connection counts only from its first message on, and is refused only if a limit is already exceeded."""
 
     def __init__(self, non_member_bucket: TokenBucket, max_connections: int, max_non_members: int) -> None:
         self.members: Container[bytes] = frozenset()

@@ -73,7 +73,8 @@ class RouteCheck:
         return self._paused_until if self._has_unconfirmed_finding else None
 
     def act(self, layout: Layout, tunnels: TunnelPackets, schedule: Schedule) -> None:
-        """Check a new or changed snapshot, at most once per `PAUSE_SECONDS`. `tunnels` are sample WireGuard packets."""
+        """Check a new or changed snapshot, at most once per `PAUSE_SECONDS`. `tunnels` are sample WireGuard packets,
+        which change only together with the snapshot."""
         if layout is self._layout:
             return  # A snapshot counts only once. A confirmation needs a new one, even if it is equal.
         is_settled = not self._has_unconfirmed_finding and not self._lookup_failed
