@@ -63,13 +63,14 @@ class _Outage(Struct):
     round_outcomes: dict[Endpoint, Outcome] = field(default_factory=dict)
     quick_retries: int = QUICK_RETRIES
 
-    def add_to_round(self, endpoint: Endpoint, outcome: Outcome) -> set[Outcome]:
-        """Once every dialled endpoint has an outcome, start a new round and return the outcomes. Until then, none."""
+    def add_to_round(self, endpoint: Endpoint, outcome: Outcome) -> Endpoint | None:
+        """Once every dialled endpoint has an outcome, start a new round. Returns one that refused, if none accepted."""
         self.round_outcomes[endpoint] = outcome
         if not self.dialled_endpoints or any(each not in self.round_outcomes for each in self.dialled_endpoints):
-            return set()
-        outcomes, self.round_outcomes = set(self.round_outcomes.values()), {}
-        return outcomes
+            return None
+        endpoints = {result: each for each, result in self.round_outcomes.items()}
+        self.round_outcomes = {}
+        return None if Outcome.ACCEPTED in endpoints else endpoints.get(Outcome.REFUSED)
 
 
 class _History(Struct):
@@ -149,11 +150,8 @@ class MonitoredLinks:
         if history.endpoint is not None:
             return self._evidence(curve, outcome) if endpoint == history.endpoint else []
         # This node has never reached the member itself, so only a whole round of attempts is evidence.
-        outcomes = outage.add_to_round(endpoint, outcome)
-        if Outcome.ACCEPTED in outcomes or Outcome.REFUSED not in outcomes:
-            return []
-        history.endpoint = endpoint
-        return self._evidence(curve, Outcome.REFUSED)
+        history.endpoint = outage.add_to_round(endpoint, outcome)
+        return self._evidence(curve, Outcome.REFUSED) if history.endpoint is not None else []
 
     def _evidence(self, curve: bytes, outcome: Outcome) -> list[m.LinkRefused | m.LinkSilent]:
         match outcome:

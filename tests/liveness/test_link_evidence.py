@@ -99,6 +99,12 @@ def test_for_a_member_that_was_never_reached_all_answers_have_to_be_refusals() -
         }.get(outcome, [])
 
 
+def test_after_a_round_with_a_refusal_the_endpoint_that_refused_counts() -> None:
+    made = disconnected(A, B)
+    for _ in range(2):
+        assert outcomes(made, (A, Outcome.REFUSED), (B, Outcome.SILENT)) == [REFUSED]
+
+
 def test_for_a_member_that_was_never_reached_silence_is_no_evidence() -> None:
     """The member may be in a network from which it can dial others, but where nobody can dial it."""
     assert outcomes(disconnected(A, B), (A, Outcome.SILENT), (B, Outcome.SILENT)) == []
