@@ -132,7 +132,7 @@ class MemberDirectory:
         listed = {contact.curve for contact in inviters}
         in_order = chain(self._live_peers(), self._peers(lambda member: not self._seems_alive(member)))
         peers = (contact for contact in in_order if contact.curve not in listed)
-        return (*inviters, *islice(peers, limit - len(inviters)))
+        return tuple(islice(chain(inviters, peers), limit))
 
     def live_contacts(self, limit: int) -> tuple[Contact, ...]:
         return tuple(islice(self._live_peers(), limit))

@@ -35,7 +35,7 @@ RECORD_INTERVAL = 1.0
 """The minimum seconds between two records. A record that announces a client's new relay is exempt."""
 
 FIRST_PAUSE = 1.0
-"""Seconds for which nothing is published after a conflict. The time doubles with each further conflict."""
+"""Seconds for which publishing pauses after a conflict. The time doubles with each further conflict."""
 LONGEST_PAUSE = 32.0
 ALARM_DURATION = 600.0
 """Seconds without a conflict after which the problem is cleared."""
@@ -170,7 +170,7 @@ class ConflictBackoff:
         self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_DURATION)
         self._last_conflict_at: float | None = None
         self.paused_until = 0.0
-        """Nothing may be published before this time."""
+        """Until then only a changed relay is published, without which a client is unreachable."""
 
     def begin(self, now: float) -> None:
         self._startup_ends_at = now + STARTUP_GRACE

@@ -178,7 +178,7 @@ class CertificateStore:
             countersigners = (other.parent for other in self.credentials.values() if other.parent is not None)
             if in_use(certified) or any(parent.credential == certified.credential for parent in countersigners):
                 break
-            dropped += self._remove_and_reindex([certified])
+            dropped += self.drop_credentials([certified])
         return dropped
 
     def _drop_with_descendants(self, credential: bytes) -> list[CertifiedNode]:
@@ -192,14 +192,7 @@ class CertificateStore:
         return dropped
 
     def drop_credentials(self, dropped: Collection[CertifiedNode]) -> list[bytes]:
-        """Drop credentials that no remaining one has as an ancestor, and return the dropped hashes."""
-        hashes = self._remove_and_reindex(dropped)
-        for digest in hashes:
-            self._unsaved.pop(digest, None)
-        return hashes
-
-    def _remove_and_reindex(self, dropped: Collection[CertifiedNode]) -> list[bytes]:
-        """Returns the hashes of the documents that are no longer needed. Scans all credentials."""
+        """Drop credentials that no remaining one has as an ancestor, and return the dropped hashes. Scans them all."""
         for certified in dropped:
             self.credentials = self.credentials.delete(certified.credential)
         certificates = {certified.certificate for certified in dropped if certified.parent is not None}
@@ -209,7 +202,10 @@ class CertificateStore:
             if other.certificate in certificates:
                 self._index_countersignature(other.certificate, credential)
         unused = sorted(certificate for certificate in certificates if certificate not in self._countersignatures)
-        return [*(certified.credential for certified in dropped), *unused]
+        hashes = [*(certified.credential for certified in dropped), *unused]
+        for digest in hashes:
+            self._unsaved.pop(digest, None)
+        return hashes
 
     def drop_expired_invites(self, wall: int, revoked: Collection[bytes]) -> list[bytes]:
         """Drop expired invitations that no node has used, and return their hashes."""

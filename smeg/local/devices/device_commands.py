@@ -185,10 +185,10 @@ class DeviceCommands:
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
 
     def _check_is_peer(self, new_device: str | None = None) -> None:
-        """Raise `LocalError` if this node is a client, by its certificate or because it publishes no endpoints."""
+        """Raise `LocalError` if this node is a client, or publishes no WireGuard endpoint."""
         publisher = self._context.publisher
         if publisher.certified.role is not Role.PEER or not publisher.record.wireguard:
-            message = "this node is a client, so devices cannot connect to it"
+            message = "this node is a client or has no endpoint, so devices cannot connect to it"
             raise LocalError("static-needs-peer", message, self._hint_to_use_peer(new_device))
 
     def _hint_to_use_peer(self, new_device: str | None) -> str:

@@ -84,7 +84,8 @@ class OwnCertificate(Behaviour):
         return [m.MayAdmit(stored.id, certificate_hash), m.OwnCertificates(stored.id, stored.admission)]
 
     def _roll_back(self, problem: Problem, now: float) -> list[Message]:
-        """Roll back to the old certificate because the new one could not be saved, and retry later."""
+        """Roll back to the old certificate because the new one could not be saved, and retry later. The role
+        follows, because it is recomputed before the next record is published."""
         stored = self._committer.stored
         self._publisher.writer.certified = verify_admission(stored.id, stored.admission, self._verifier)
         self._check_at = now + RETRY_AFTER

@@ -118,6 +118,7 @@ class OwnProfile(Behaviour):
     def _change_alias(self, alias: str) -> Change[ChangedProfile]:
         if not self._settings.alias:
             return self._change(commands.PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
+        # A configured alias that is not in force is refused too: only the configuration can change that.
         if alias != self._settings.alias or alias != self._checked_alias:
             raise set_in_configuration_error("alias", "the alias of this node")
         return self._change(commands.PUT_ALIAS.name, lambda profile: profile)
