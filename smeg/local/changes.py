@@ -42,7 +42,7 @@ class Change(Struct, Generic[R], frozen=True, kw_only=True):
     files: StoredMesh | None = None
     """The new contents of the mesh's files."""
     response: R | None = None
-    """The result of the command. A change that is written may have None, if another actor reports the success."""
+    """The result of the command. If a written change has None, no reply is sent: another actor reports success."""
     waits_for_annexes: bool = False
     """Whether the command has changed an annex. Then the response is sent when the next annexes are on disk."""
     retry: bool = False
@@ -106,7 +106,7 @@ class Committer:
 
     def commit_annexes(self, documents: tuple[bytes, ...], blocks_commands: bool = True) -> None:
         """Commit the next annexes, and reply to the commands that wait for them."""
-        change: Change[None] = Change(documents=documents, retry=True, blocks_commands=blocks_commands)
+        change: Change[Any] = Change(documents=documents, retry=True, blocks_commands=blocks_commands)
         self._add(change, self._take_replies_after_annexes())
 
     def reply_without_annexes(self) -> None:

@@ -90,7 +90,7 @@ class MemberConfirmer(Behaviour):
             return ()
         # Nodes that have left or were removed since then do not need to be confirmed.
         remaining = {node for node in self._directory.all_members() if node[:PREFIX_BYTES] in before}
-        chosen = sorted(nodes | remaining)[:MAX_LIST_ENTRIES]
+        chosen = sorted(nodes | remaining)[:MAX_LIST_ENTRIES]  # The shards hold 20 times the largest supported mesh.
         serial = max(self._context.wall(), current.serial + 1 if current is not None else 0)
         document = seal_confirmation(self._context.mesh, admin.document, secret, part, serial, chosen)
         return admin.document.raw, document.raw
