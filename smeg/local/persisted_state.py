@@ -45,12 +45,9 @@ def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) 
     records = [parsed for parsed in own if isinstance(parsed, Record)]
     annexes = tuple(parsed for parsed in own if isinstance(parsed, Annex))
     newest = max(records, key=lambda record: record.order, default=None)
-    return PersistedState(certified, newest, annexes, left=_has_left(own, certified))
-
-
-def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) -> bool:
-    removals = (removal for removal in own if isinstance(removal, Remove) and removal.serial >= certified.serial)
-    return isinstance(next(removals, None), Leave)
+    counter = newest.counter if newest is not None else 0
+    left = any(isinstance(parsed, Leave) and parsed.covers(certified.serial, counter) for parsed in own)
+    return PersistedState(certified, newest, annexes, left)
 
 
 def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> CertifiedNode:

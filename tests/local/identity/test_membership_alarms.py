@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from itertools import permutations
+
 from smeg import messages as m
 from smeg.documents.records import OwnRecord
 from smeg.local.identity.membership_alarms import MembershipAlarms, expiry_warning
+from smeg.local.persisted_state import load_persisted_state
 from smeg.local.record import OwnRecordWriter
+from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.helpers.builders import DAY, WALL, MadeMesh, NodeStore
+from tests.helpers.builders import DAY, VERIFIER, WALL, MadeMesh, NodeStore
 from tests.local.worlds import context_of
 
 
@@ -48,3 +52,22 @@ def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
     assert reported(300) == []
     assert reported(1) == ["membership-ending"]
     assert reported(0, "expired") == ["membership-expired"]
+
+
+def has_left(mesh: MadeMesh, *documents: bytes) -> bool:
+    node = mesh.founder()
+    stored = context_of(mesh, node).committer.stored
+    return load_persisted_state(replace(stored, documents=documents), node.key, VERIFIER).left
+
+
+def test_a_node_that_left_and_was_also_evicted_has_left_in_any_stored_order() -> None:
+    mesh = MadeMesh("alarms")
+    node = mesh.founder()
+    for order in permutations((node.record(1).raw, node.leave(2).raw, mesh.evict(node).raw)):
+        assert has_left(mesh, *order)
+
+
+def test_a_node_that_came_back_after_its_leave_has_not_left() -> None:
+    mesh = MadeMesh("alarms")
+    node = mesh.founder()
+    assert not has_left(mesh, node.leave(2).raw, node.record(3).raw)
