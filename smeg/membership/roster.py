@@ -130,7 +130,10 @@ class Roster:
         leave = self._replica.leaves.get(node)
         if leave is not None and leave.covers(certified.serial, self._replica.records[node].counter):
             return True
-        return any(eviction.revokes(certified) for eviction in self._replica.evictions(node))
+        return self._is_evicted(certified)
+
+    def _is_evicted(self, certified: CertifiedNode) -> bool:
+        return any(eviction.revokes(certified) for eviction in self._replica.evictions(certified.node))
 
     def _loses_key_conflict(self, certified: CertifiedNode) -> bool:
         """The test for `Verdict.KEY_CONFLICT`. Proofs are slow, so they are only checked if two nodes claim one key."""
@@ -196,6 +199,7 @@ class Roster:
         """Returns the users of an invitation that has crossed its use limit, in either direction.
 
         Evicted and orphaned nodes release their use. So evicting a peer that admits fake nodes undoes the harm.
+        An eviction from an earlier membership counts too. All releases have to agree on this rule.
         """
         was_excluded = node in self._evicted_or_orphaned
         is_excluded = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
@@ -257,8 +261,7 @@ class Roster:
             return existing
         certified = self._chain.credentials[record.credential]
         self._next_expiry = min(self._next_expiry, certified.expires)
-        address_rehashes = record.collision
-        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, address_rehashes))
+        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
 
     def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""
@@ -269,10 +272,10 @@ class Roster:
         return tuple((node, self._departure_reason(node, wall)) for node in nodes)
 
     def _departure_reason(self, node: NodeKey, wall: int) -> str:
-        verdict = self.verdict(node, wall)
-        if verdict is not Verdict.REMOVED:
+        verdict, certified = self.verdict(node, wall), self.certified(node)
+        if certified is None or verdict is not Verdict.REMOVED:
             return str(verdict.value)
-        return Action.EVICT.value if self._replica.evictions(node) else Action.LEAVE.value
+        return Action.EVICT.value if self._is_evicted(certified) else Action.LEAVE.value
 
     def proof_of_removal(self, node: NodeKey, curve: bytes) -> list[AdminDocument]:
         """The admin documents that have ended a node's membership. Empty unless `curve` is that node's CURVE key."""

@@ -283,3 +283,13 @@ def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobo
         made.take(FOUNDER.documents())
         made.take(late.documents())
         assert (late.key in made.replica.records) == admitted
+
+
+def test_a_node_that_came_back_after_an_eviction_departs_by_its_leave() -> None:
+    evicted = MESH.joined("back", MESH.invite("first"), FOUNDER)
+    back = MESH.joined("back", MESH.invite("second"), FOUNDER, serial=2)
+    store = store_with(FOUNDER, evicted)
+    store.take([MESH.evict(evicted).raw, *back.documents(2)])
+    before = store.members
+    store.take([back.leave(3).raw])
+    assert store.roster.departures(before, WALL) == ((back.key, "leave"),)
