@@ -86,7 +86,7 @@ class Clocks:
             return
         if self._was_clock_set(wall, now):
             self._wall_at_zero = wall - now
-            self._samples.clear()
+            self._samples, self.problem = {}, None
         self._samples.pop(sender, None)
         self._samples[sender] = _Sample(now, wall - theirs)
         newest = list(self._samples.items())[-MAX_SAMPLES:]

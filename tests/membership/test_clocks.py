@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import WALL_START
 from smeg import messages as m
+from smeg.clock_check import skew_text
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import TOLERATED_SKEW, Clocks, time_payload
 from smeg.wire import unpack
@@ -63,3 +64,11 @@ def test_a_clock_that_is_a_day_off_raises_an_alarm_there_and_changes_nothing_els
         assert all(set(host.members("demo").values()) == {"alive"} for host in world.hosts)
         wrong.runtime.wall_error = 0.0
         assert world.run(120.0, lambda: "clock-differs" not in codes(wrong))
+
+
+def test_the_problem_follows_a_clock_that_is_set_to_another_wrong_time() -> None:
+    clocks, (_, items) = Clocks(), unpack(time_payload(WALL))
+    for ahead in (3600, -7200):
+        clocks.compare(NodeKey(bytes(32)), items, WALL + ahead, 0.0)
+        assert clocks.problem is not None
+        assert skew_text(ahead) in clocks.problem.message
