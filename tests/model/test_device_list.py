@@ -197,6 +197,13 @@ def test_an_impossible_change_is_refused_with_a_code_and_a_hint(
     assert words in caught.value.problem.message
 
 
+def test_the_hint_for_an_invalid_device_names_what_to_change() -> None:
+    for name, key, hint in (("ph one", b"x" * 32, "another name"), ("phone", bytes(32), "another key")):
+        with pytest.raises(LocalError) as caught:
+            with_device((), name, wireguard_text(key), WALL, WALL + 1)
+        assert hint in caught.value.problem.hint
+
+
 # Whole daemons.
 
 

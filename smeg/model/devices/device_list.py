@@ -206,7 +206,8 @@ def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: in
     try:
         device = Device(name, from_wireguard_text(wireguard), expires)
     except ValueError as error:
-        raise LocalError("bad-argument", f"cannot add the device: {error}", "choose another name") from error
+        hint = "make another key" if _NAME.fullmatch(name) else "choose another name"
+        raise LocalError("bad-argument", f"cannot add the device: {error}", hint) from error
     if any(each.name == name for each in devices):
         hint = f"choose another name, or run `smeg-cli device renew {name}` or `smeg-cli device remove {name}`"
         raise LocalError("name-taken", f"this node already has a device called {name}", hint)
