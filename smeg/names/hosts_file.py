@@ -138,7 +138,7 @@ def _legacy_block(lines: list[bytes]) -> range:
     """The numbers of the lines between `BEGIN` and `END`. Empty if a line there has another format than smeg-node's,
     because then any of them may belong to another tool."""
     comments = {b" ".join(line.split()): number for number, line in enumerate(lines) if line.startswith(b"#")}
-    first = comments.get(BEGIN, 0)
+    first = comments.get(BEGIN, len(lines))
     last = comments.get(END, 0)
     if all(_is_own_format(line.split()) for line in lines[first + 1 : last]):
         return range(first, last)

@@ -129,6 +129,12 @@ def test_edits_by_other_programs_lose_no_foreign_line_and_leave_no_old_name(
     assert ours == sorted(line.split() for line in written(text, now).removeprefix(text).splitlines())
 
 
+@pytest.mark.parametrize("marks", [[END], [END, BEGIN]])
+def test_an_end_mark_without_a_mark_before_it_claims_no_line(marks: list[bytes]) -> None:
+    foreign = b"10.0.0.5 nas.example.org nas\n"
+    assert written(foreign + b"\n".join([*marks, b""]), []) == foreign
+
+
 def test_a_mesh_that_was_left_while_the_daemon_was_down_leaves_no_names() -> None:
     gone: list[HostEntry] = [("web", "gone", (LEFT,))]
     marked = written(DEBIAN, gone, zone="internal").splitlines(keepends=True)
