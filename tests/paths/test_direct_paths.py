@@ -213,3 +213,19 @@ def test_a_client_beside_the_only_server_sends_no_probes_from_the_port_that_thei
     mesh.send(ONE, m.TunnelsUsed(MESH.id, frozenset({TWO}), (INSIDE,)))
     mesh.run(1.0)
     assert set(mesh.reports[ONE].dialled[TWO]) == {PUBLIC_IPV6, *([OUTSIDE[TWO]] if is_probed else [])}
+
+
+def test_an_end_without_endpoints_to_probe_switches_together_with_the_other_end() -> None:
+    """The router forwards the port to the server, so only the other end can open the path."""
+    server, store = PEERS[0], NodeStore(MESH.id)
+    for node, endpoints in [(server, (PUBLIC, SERVER_AT_HOME)), *((client, ()) for client in CLIENTS)]:
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label, wireguard=endpoints)).raw])
+    mesh = Cores([server, *CLIENTS], store, seed=1)
+    mesh.send_all(POLL)
+    mesh.send(ONE, m.PeerStatsRead(MESH.id, {server.wireguard_key: PeerStats(SERVER_AT_HOME, 1.0, 1, 1)}))
+    mesh.send(ONE, m.TunnelsUsed(MESH.id, frozenset({TWO}), (INSIDE,)))
+    mesh.run(1.0)
+    assert not mesh.reports[ONE].dialled.get(TWO)
+    mesh.send(ONE, m.TunnelsPolled(MESH.id, {}, frozenset({TWO})))
+    mesh.run(1.0)
+    assert (mesh.reports[TWO].hops.get(ONE), mesh.reports[ONE].hops.get(TWO)) == (ONE, TWO)
