@@ -12,6 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.agreements.direct_paths import IDLE_TIMEOUT
+from smeg.paths.agreements.path_messages import on_local_networks
 from tests.helpers.builders import NodeStore, grant
 from tests.paths import cores
 from tests.paths.cores import MESH, Cores
@@ -229,3 +230,8 @@ def test_an_end_without_endpoints_to_probe_switches_together_with_the_other_end(
     mesh.send(ONE, m.TunnelsPolled(MESH.id, {}, frozenset({TWO})))
     mesh.run(1.0)
     assert (mesh.reports[TWO].hops.get(ONE), mesh.reports[ONE].hops.get(TWO)) == (ONE, TWO)
+
+
+@pytest.mark.parametrize(("host", "is_local"), [("fd00::2", True), ("fd00:0:0:1::2", True), ("fd00:0:1::1", False)])
+def test_the_zeros_that_an_address_omits_count_for_its_network(host: str, is_local: bool) -> None:
+    assert bool(on_local_networks([Endpoint(host, 51820)], [Endpoint("fd00::1", 51820)])) == is_local

@@ -9,6 +9,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable
 from enum import Enum
+from ipaddress import IPv6Address
 
 from msgspec import Struct
 
@@ -157,5 +158,5 @@ def on_local_networks(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) ->
 
 def _network_prefix(endpoint: Endpoint) -> str:
     """The /24 or /48 of an address, as text. This is only a heuristic for being in the same LAN."""
-    separator = ":" if ":" in endpoint.host else "."
-    return separator.join(endpoint.host.split(separator)[:3])
+    host = endpoint.host
+    return IPv6Address(host).packed[:6].hex(":") if ":" in host else ".".join(host.split(".")[:3])
