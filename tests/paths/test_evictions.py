@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from base64 import b64encode
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from scenarios.simulated.simulation import Host, World
+from smeg import messages as m
+from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
+from smeg.paths.agreements.evictions import MAX_ASKED, REQUEST_INTERVAL
 from tests.local.worlds import UntracedWorld
+from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
 
 
 def mesh_of(peers: int, clients: int) -> World:
@@ -68,3 +73,25 @@ def test_a_member_that_has_a_tunnel_does_not_say_that_it_has_none() -> None:
     assert not until(world, 3.0, lambda: asked(first, key)["applied"] != set())
     with pytest.raises(LocalError, match="no WireGuard key"):
         second.ask("evicted", mesh="demo", wireguard="host2")
+
+
+def queried(mesh: Cores, evicted: bytes, now: float) -> set[NodeKey]:
+    """The members that a poll at the only running node sends a request to."""
+    (core,) = mesh.cores.values()
+    poll = m.Request(request_id=1, command="evicted", arguments={"wireguard": b64encode(evicted * 32).decode()})
+    return {out.to for out in core.handle(poll, now) if isinstance(out, m.SendMember)}
+
+
+def test_the_requests_about_two_evictions_are_both_repeated() -> None:
+    mesh = Cores(NODES[:1], store_of(NODES), seed=1)
+    for now in (0.0, REQUEST_INTERVAL):
+        assert queried(mesh, b"a", now) == queried(mesh, b"b", now) == set(KEYS[1:])
+        assert queried(mesh, b"a", now) == set()
+
+
+def test_many_silent_members_do_not_keep_the_others_from_being_asked() -> None:
+    others = [MESH.founder(f"other-{number}") for number in range(MAX_ASKED + 2)]
+    mesh = Cores(NODES[:1], store_of([NODES[0], *others]), seed=1)
+    first, second = queried(mesh, b"a", 0.0), queried(mesh, b"a", REQUEST_INTERVAL)
+    assert len(first) == len(second) == MAX_ASKED
+    assert first | second == {node.key for node in others}

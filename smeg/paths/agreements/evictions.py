@@ -8,6 +8,9 @@ from __future__ import annotations
 from binascii import a2b_base64
 from collections.abc import Collection, Iterable
 from itertools import chain
+from math import inf
+
+from msgspec import Struct, field
 
 from smeg.commands.members import EvictionProgress
 from smeg.commands.values import NodeName
@@ -33,45 +36,50 @@ def eviction_id(wireguard: bytes) -> int:
     return int.from_bytes(wireguard[:8], "big")
 
 
+class _Check(Struct):
+    confirmed: set[NodeKey] = field(default_factory=set)
+    ask_at: float = -inf
+    last_asked: bytes = b""
+    """The next requests begin after this member, so that silent members do not keep the others from being asked."""
+
+
 class EvictionChecks:
     def __init__(self, context: PathContext, router: MessageRouter) -> None:
         self._context = context
         self._router = router
         self.interface_peers: Collection[bytes] = ()
-        self._confirmed: dict[int, set[NodeKey]] = {}
-        """By eviction id, the least recently polled first: the members that have confirmed it."""
-        self._ask_at = 0.0
+        self._checks: dict[int, _Check] = {}
+        """By eviction id, the least recently polled first."""
 
     def poll(self, wireguard_base64: object, now: float) -> tuple[EvictionProgress, list[Message]]:
         """Track the eviction of this key. Returns its progress, and the requests that are due. Raises `LocalError`."""
         context, eviction = self._context, eviction_id(_parse_key(wireguard_base64))
-        is_new = eviction not in self._confirmed
-        confirmed = self._track(eviction)
-        others = context.members.keys() - confirmed
+        check = self._track(eviction)
+        others = context.members.keys() - check.confirmed
         offline = others & context.offline
         too_old = {key for key in others - offline if context.members[key].record.protocol < Since.EVICTION_ANSWERS}
         waiting = others - offline - too_old
         progress = EvictionProgress(
-            applied=self._names(confirmed),
+            applied=self._names(check.confirmed),
             waiting=self._names(waiting),
             unreached=self._names(offline),
             unknown=self._names(too_old),
         )
-        if not is_new and now < self._ask_at:
+        if now < check.ask_at:
             return progress, []
-        self._ask_at = now + REQUEST_INTERVAL
-        asked = sorted(waiting - {context.own})[:MAX_ASKED]
+        asked = sorted(waiting - {context.own}, key=lambda key: (key <= check.last_asked, key))[:MAX_ASKED]
+        check.ask_at, check.last_asked = now + REQUEST_INTERVAL, asked[-1] if asked else b""
         requests = (PathMessage(Kind.EVICTION_QUERY, context.own, key, eviction) for key in asked)
         return progress, [out for request in requests for out in self._router.via_relays(request)]
 
-    def _track(self, eviction: int) -> set[NodeKey]:
-        """Remember the eviction as the most recent one, and return the members that have confirmed it."""
-        confirmed = self._confirmed[eviction] = self._confirmed.pop(eviction, set())
-        if len(self._confirmed) > MAX_REMEMBERED:
-            del self._confirmed[next(iter(self._confirmed))]
+    def _track(self, eviction: int) -> _Check:
+        """Remember the eviction as the most recent one."""
+        check = self._checks[eviction] = self._checks.pop(eviction, _Check())
+        if len(self._checks) > MAX_REMEMBERED:
+            del self._checks[next(iter(self._checks))]
         if self._is_applied_here(eviction):
-            confirmed.add(self._context.own)
-        return confirmed
+            check.confirmed.add(self._context.own)
+        return check
 
     def _names(self, keys: Iterable[NodeKey]) -> list[NodeName]:
         members = self._context.members
@@ -88,8 +96,8 @@ class EvictionChecks:
         return self._router.via_relays(answer) if self._is_applied_here(message.number) else []
 
     def handle_answer(self, message: PathMessage) -> None:
-        if message.number in self._confirmed:
-            self._confirmed[message.number].add(message.author)
+        if message.number in self._checks:
+            self._checks[message.number].confirmed.add(message.author)
 
 
 def _parse_key(text: object) -> bytes:
