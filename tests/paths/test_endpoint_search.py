@@ -261,3 +261,18 @@ def test_the_silence_of_a_client_ends_when_data_comes_in_the_old_session(receive
     assert PEER in searches.silent
     searches.update({PEER: PeerStats(ENDPOINTS[0], 15.0, received, 10_000)}, 10.0)
     assert (PEER in searches.silent) == is_silent
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_the_two_ends_repeat_a_relayed_handshake_at_different_times(is_restarted: bool) -> None:
+    def next_attempt(own: bytes, peer: bytes) -> float:
+        searches = EndpointSearches(own, TimeoutMargin())
+        searches.set_peers([peer], relayed=[peer])
+        if is_restarted:
+            searches.restart({peer: ENDPOINTS[0]}, 0.0)
+        else:
+            searches.suspect([peer], 0.0)
+        searches.pending[peer].retry(FIRST_TIMEOUT)
+        return searches.next_poll()
+
+    assert next_attempt(OWN, PEER) < next_attempt(PEER, OWN)

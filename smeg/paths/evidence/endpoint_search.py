@@ -173,7 +173,7 @@ class EndpointSearches:
     def restart(self, peers: Mapping[bytes, Endpoint], now: float) -> None:
         """Begin the searches anew for tunnels that were restarted at these endpoints."""
         for key, endpoint in peers.items():
-            search = self.pending.setdefault(key, Search(now, now))
+            search = self.pending.setdefault(key, Search(now, now, has_higher_key=self._own > key))
             search.next_attempt_at = now + FIRST_TIMEOUT
             search.tried = {endpoint: now}
             search.unconfirmed = False
@@ -182,7 +182,7 @@ class EndpointSearches:
     def suspect(self, keys: Iterable[bytes], now: float) -> None:
         """Test these tunnels at once, because there is other evidence that they are broken."""
         for key in keys:
-            self.pending.setdefault(key, Search(now, now, suspected_at=now))
+            self.pending.setdefault(key, Search(now, now, suspected_at=now, has_higher_key=self._own > key))
 
     def mark_all_silent(self) -> None:
         """No peer answers by UDP. Count the tunnels as silent without waiting for the first attempt of each."""
