@@ -186,3 +186,22 @@ code_server.main()
         if first_line == b"ready\n":
             server.kill()
     assert (first_line, server.returncode) == (b"cannot drop root privileges: refused\n", 1)
+
+
+@pytest.mark.parametrize("answer", [b"", b'{"num'], ids=["reset", "cut off"])
+def test_a_server_that_exits_during_an_offer_is_reported(answer: bytes) -> None:
+    port = free_port()
+    with socket.create_server(local_address(port), family=socket.AF_UNIX) as listener:
+        listener.settimeout(10)
+
+        def exit_early() -> None:
+            with listener.accept()[0] as connection:
+                # Closing a connection with unread data resets it.
+                connection.recv(4096 if answer else 1)
+                connection.sendall(answer)
+
+        server = Thread(target=exit_early)
+        server.start()
+        with pytest.raises(LocalError, match="did not answer"):
+            offer_token("the token", SECONDS, port)
+        server.join()

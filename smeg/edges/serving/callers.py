@@ -69,11 +69,10 @@ def caller_of_connection(descriptor: int) -> Caller | None:
     return None
 
 
-def is_authorised(descriptor: int, group: int | None, user: int | None = None, if_unknown: bool = True) -> bool:
-    """`Caller.is_authorised` for the other end of an open connection. Unlike there, `if_unknown` defaults to True, so
-    pass False unless the socket's file permissions already keep out everybody else."""
+def is_authorised(descriptor: int, group: int | None, user: int | None = None) -> bool:
+    """`Caller.is_authorised` for the other end of an open connection. False if it cannot be determined."""
     caller = caller_of_connection(descriptor)
-    return caller is not None and caller.is_authorised(group, user, if_unknown)
+    return caller is not None and caller.is_authorised(group, user)
 
 
 def _other_groups(connection: socket.socket) -> frozenset[int] | None:

@@ -30,7 +30,7 @@ def offer_token(token: str, seconds: float, port: int, group: int | None = None)
     """Serve `token` on this TCP port for `seconds`. Returns the number and the words of its new code. An existing
     server is trusted only if it runs as this user, as root, or in `group`. Raises `LocalError`."""
     with _connect_or_spawn(port, group) as connection:
-        if not is_authorised(connection.fileno(), group, if_unknown=False):
+        if not is_authorised(connection.fileno(), group):
             message = f"another user is already serving a code on port {port}"
             raise LocalError("code-failed", message, "wait ten minutes, until that code has expired")
         match _request(connection, {"token": token, "seconds": seconds}):
@@ -52,9 +52,11 @@ def request_port_mapping(port: int) -> Endpoint | None:
 
 
 def _request(connection: socket.socket, request: Mapping[str, Any]) -> Mapping[str, Any]:
-    connection.sendall(orjson.dumps(request) + b"\n")
-    with connection.makefile("rb") as stream:
-        response: Mapping[str, Any] = orjson.loads(stream.readline() or b"{}")
+    """The server's response; empty if it hangs, exits or refuses this user."""
+    response: Mapping[str, Any] = {}
+    with suppress(OSError, ValueError), connection.makefile("rb") as stream:
+        connection.sendall(orjson.dumps(request) + b"\n")
+        response = orjson.loads(stream.readline())
     return response
 
 
@@ -66,11 +68,11 @@ def _connect_or_spawn(port: int, group: int | None) -> socket.socket:
     process = Popen(command, stdin=DEVNULL, stdout=PIPE, stderr=DEVNULL, cwd="/", start_new_session=True)
     assert process.stdout is not None
     with process.stdout as output:
-        startup_report = output.readline().decode().strip()
+        startup_error = output.readline().decode().removesuffix("ready\n").strip()
     try:
         return _connect_local(port)
     except OSError:
-        message = f"cannot serve codes on TCP port {port}: {startup_report or 'the process for it failed'}"
+        message = f"cannot serve codes on TCP port {port}: {startup_error or 'the process for it failed'}"
         hint = "free the port, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("code-failed", message, hint) from None
 

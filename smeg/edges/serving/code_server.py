@@ -169,7 +169,7 @@ class CodeServer:
         - `{"token", "seconds"}` registers a token. The response is `{"number", "words"}` or `{"error"}`.
         - `{"router": true}` requests a port mapping. The response is `{"opened"}` with the endpoint, or null.
         """
-        if is_authorised(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
+        if is_authorised(writer.get_extra_info("socket").fileno(), self._group, self._owner):
             with suppress(OSError, ValueError, TimeoutError):
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                     request = parse_json(await reader.readline())
