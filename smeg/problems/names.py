@@ -63,7 +63,7 @@ NAME_TAKEN = ProblemKind(
     "name-taken",
     Severity.PROBLEM,
     "The node's name is the alias of another member.",
-    "the name resolves to that member; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
+    "the name resolves to that member; give this node another name with `smeg-cli rename NAME`",
 )
 MEMBER_RECORD_FULL = ProblemKind(
     "record-full",

@@ -268,6 +268,7 @@ def test_a_name_in_use_is_refused_as_alias_and_a_later_namesake_is_warned() -> N
     world.run(1.0)
     third.ask("join-mesh", token=one.ask("invite", mesh=MESH)["token"])
     assert world.run(5.0, lambda: problems(third) == ["name-taken"])
+    assert "`smeg-cli rename NAME`" in third.dashboard.status(None, 0.0)["problems"][0]["hint"]
     assert problems(one) == []
 
 
