@@ -184,6 +184,29 @@ def test_a_file_that_others_can_write_or_replace_runs_nothing(folder: Path) -> N
     refusal(link)
 
 
+def test_a_link_that_others_can_replace_runs_nothing(folder: Path) -> None:
+    path, first, second = folder / "node.yaml", folder / "first", folder / "shared" / "second"
+    path.touch(0o644)
+    second.parent.mkdir(0o755)
+    second.symlink_to("../node.yaml")
+    first.symlink_to(second)
+    check_trusted(first)
+    second.parent.chmod(0o777)
+    for link in (first, second):
+        assert f"other users can change {second.parent}" in refusal(link)
+
+
+@as_root
+def test_a_link_of_somebody_else_runs_nothing(folder: Path) -> None:
+    path, link = folder / "node.yaml", folder / "link"
+    path.touch(0o644)
+    link.symlink_to(path)
+    folder.chmod(0o1777)
+    check_trusted(link)
+    os.lchown(link, 65534, 65534)
+    assert "another user" in refusal(link)
+
+
 @as_root
 def test_a_file_of_somebody_else_runs_nothing(folder: Path) -> None:
     path = folder / "node.yaml"

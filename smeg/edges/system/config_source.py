@@ -79,13 +79,12 @@ def check_trusted(path: Path) -> None:
 
     Raises `LocalError`: `hooks-exposed`.
     """
-    real = path.resolve()
-    for each in (real, *real.parents):
-        status = each.stat()
+    for each in daemon_user.traversed_paths(path, set()):
+        status = each.lstat()
         sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
         if status.st_uid not in (0, os.geteuid()):
-            reason, hint = f"{each} belongs to another user", f"chown root {shlex.quote(str(each))}"
-        elif status.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky:
+            reason, hint = f"{each} belongs to another user", f"chown -h root {shlex.quote(str(each))}"
+        elif status.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky and not stat.S_ISLNK(status.st_mode):
             reason, hint = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
         else:
             continue

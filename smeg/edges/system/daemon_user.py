@@ -11,7 +11,7 @@ import os
 import pwd
 import re
 import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple, TypeVar
@@ -54,21 +54,23 @@ def is_daemon_user(uid: int) -> bool:
 def belongs_to_daemon(path: Path) -> bool:
     """Whether the daemon's user owns this file, or a folder or link on the path to it."""
     user = daemon_user()
-    return user is not None and _owns_any_component(path.absolute(), user.uid, set())
-
-
-def _owns_any_component(path: Path, uid: int, seen_links: set[tuple[int, int]]) -> bool:
-    for component in (*reversed(path.parents), path):
+    if user is None:
+        return False
+    for component in traversed_paths(path, set()):
         # A path that this process cannot look up is harmless, because the process cannot open it either.
         with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-            status = component.lstat()
-            if status.st_uid == uid:
+            if component.lstat().st_uid == user.uid:
                 return True
-            if component.is_symlink() and (link := (status.st_dev, status.st_ino)) not in seen_links:
-                seen_links.add(link)
-                if _owns_any_component(component.parent / component.readlink(), uid, seen_links):
-                    return True
     return False
+
+
+def traversed_paths(path: Path, seen_links: set[Path]) -> Iterator[Path]:
+    """Each folder, link and file that a lookup of `path` passes. Links in `seen_links` are not followed again."""
+    for component in (*reversed(path.absolute().parents), path.absolute()):
+        yield component
+        if os.path.islink(component) and (link := component.parent.resolve() / component.name) not in seen_links:
+            seen_links.add(link)
+            yield from traversed_paths(link.parent / link.readlink(), seen_links)
 
 
 def trusted_config_files(root: bool) -> tuple[Path, ...]:
