@@ -41,12 +41,12 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | N
     `permissions` go into the token. `control_socket` is the daemon's control socket: all users in the socket's Unix
     group can serve codes on the same port at the same time.
     """
-    token = new_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
     endpoints = _own_endpoints(ask, permissions["mesh"])
     endpoint = easiest_endpoint(endpoints)
     if endpoint is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
+    token = new_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
     lan = lan_endpoint(endpoints, endpoint)
     local = lan or endpoint
     number, words = offer_token(token, CODE_SECONDS, local.port, group_of(control_socket or default_socket()))

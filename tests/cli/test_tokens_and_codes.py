@@ -83,6 +83,15 @@ def test_a_failed_invitation_leaves_no_file(
     assert not (tmp_path / "token").exists()
 
 
+def test_a_node_without_an_address_wastes_no_invitation_on_a_code(daemon: CannedDaemon) -> None:
+    daemon.answers["invite"] = {"token": TOKEN}
+    daemon.answers["members"] = {"members": [{"name": "one", "self": True, "endpoints": []}]}
+    result = run(daemon, "invite", "paris", "--code", "--json")
+    assert orjson.loads(result.stdout)["error"]["code"] == "no-endpoint"
+    assert daemon.last() == {"mesh": "paris"}
+    assert len(daemon.asked) == 1
+
+
 def test_joining_takes_the_token_from_a_file_or_from_standard_input(daemon: CannedDaemon, tmp_path: Path) -> None:
     daemon.answers["join-mesh"] = MADE
     broken = f"  {TOKEN[:50]}\r\n{TOKEN[50:]}\n"
