@@ -7,13 +7,14 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
 
 from smeg.edges.disk.lock import StateLock
+from tests.helpers.child_calls import call_in_child
 from tests.helpers.nodes import GENEROUS, wait_for
 
 FOR_EVER = 10_000
@@ -65,7 +66,9 @@ def test_the_lock_file_of_a_crashed_daemon_does_not_prevent_the_clean_up(tmp_pat
 
 
 @contextmanager
-def waiting_for_successor(folder: Path, longest: int) -> Iterator[tuple[int, subprocess.Popen[bytes]]]:
+def waiting_for_successor(
+    folder: Path, longest: int, before_successor: Callable[[], object] = lambda: None
+) -> Iterator[tuple[int, subprocess.Popen[bytes]]]:
     """Yields the pid of the shell in its second pause, and a successor that is slow to take the lock. The shell's
     `sleep` reads a line from a pipe, so that the successor starts within the first pause."""
     os.mkfifo(folder / "time")
@@ -83,6 +86,7 @@ PATH=${{PATH#*:}} exec sleep 0.02
     environment = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}"}
     with subprocess.Popen([sys.executable, "-c", program, folder], env=environment) as daemon:
         wait_for("the shell waits", pauses.read_text, 1)
+        before_successor()
         with subprocess.Popen(["sh", "-c", "read -r _", "/bin/smeg-node"], stdin=subprocess.PIPE) as successor:
             (folder / "time").write_text("\n")
             wait_for("the shell pauses again", lambda: pauses.read_text().count("\n") > 1 or daemon.poll() == 0, 1)
@@ -113,3 +117,18 @@ def test_the_wait_for_a_successor_that_hangs_is_bounded(tmp_path: Path) -> None:
     with waiting_for_successor(tmp_path, 3):
         pass
     assert (tmp_path / "cleaned").exists()
+
+
+def adopt_with_a_lower_pid(folder: Path) -> None:
+    assert os.getpid() == 1, "needs a PID namespace of its own"
+    last_pid = Path("/proc/sys/kernel/ns_last_pid")
+    last_pid.write_text("1000")
+    with waiting_for_successor(folder, FOR_EVER, lambda: last_pid.write_text("100")) as (shell, successor):
+        assert successor.pid < shell
+        (folder / "lock").write_text(f"{successor.pid}\n")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a PID namespace")
+def test_a_successor_is_awaited_after_the_pids_have_wrapped(tmp_path: Path) -> None:
+    call_in_child(adopt_with_a_lower_pid, tmp_path, wrapper=["unshare", "--pid", "--kill-child", "--mount-proc"])
+    assert not (tmp_path / "cleaned").exists()
