@@ -81,6 +81,7 @@ def address_unused(address: IPv4Address) -> Problem:
 
 
 def range_lost(network: IPv4Network, mapped: IPv4Network | None, competitor: str) -> Problem:
+    """`mapped` is never None, because only a share that has a range can lose it."""
     message = f"{network} no longer has the mapped subnet {mapped}: {competitor} had taken it, too, and keeps it"
     return routes.MAPPED_SUBNET_CHANGED.problem(message)
 

@@ -104,7 +104,7 @@ class Access:
             if is_expanded:
                 self._bitmaps[name] = self.bitmap(*self.groups[name])
             elif name not in self._bitmaps:
-                # A group that contains itself adds nothing.
+                # The 0 is only a placeholder: the parser leaves no cycles among groups.
                 self._bitmaps[name] = 0 if name in self.groups else self._matching(name)
                 if name in self.groups:
                     pending += [(name, True), *((each, False) for each in self.groups[name])]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from smeg.errors import Problem
 from smeg.problems.catalogue import _SUBJECTS, BY_SUBJECT, KINDS, problems_and_notes
-from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
 
 ROOT = Path(__file__).parents[2]
 BY_NAME = {
@@ -26,6 +26,14 @@ def test_causes_come_first_and_their_consequences_and_repetitions_are_left_out()
         ["no-permission", "no-forwarding"], ["slow-relay"]
     ]  # fmt: skip
     assert shown("exit-gone", "udp-blocked", "main-rule-missing") == [["main-rule-missing"], []]
+
+
+def test_a_chain_of_causes_hides_nothing_more_severe_than_its_first_cause_inherits():
+    rank = [Severity.EXPLANATION, Severity.NOTE, Severity.PROBLEM].index
+    for cause in KINDS.values():
+        for direct in map(KINDS.__getitem__, cause.explains):
+            for indirect in set(direct.explains) - set(cause.explains):
+                assert rank(KINDS[indirect].severity) <= rank(direct.severity), (cause.code, indirect)
 
 
 def test_a_mesh_without_a_peer_hides_nothing_about_another_mesh():

@@ -50,7 +50,7 @@ class BuildStager:
         if self._compiles:
             duration = f"up to {_COMPILE_HOURS} hours"
             self._progress(f"some Python packages have to be compiled there, which may take {duration}")
-        if self._build.is_sources:
+        if self._build.is_sources:  # A build that fails deletes the upload.
             self._machine.build(upload, _COMPILE_HOURS * 60 if self._compiles else _BUILD_MINUTES, self._progress)
         return upload
 
