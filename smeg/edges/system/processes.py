@@ -41,15 +41,15 @@ def ssh_login() -> SshLogin | None:
 
 
 def arguments_of(pid: int) -> list[str]:
-    """The command line of a process. Empty if it cannot be read."""
+    """The command line of a process. Empty if it cannot be read. The final NUL adds an empty argument."""
     return _read_nul_separated(pid, "cmdline")
 
 
 def path_option(arguments: list[str], option: str) -> Path | None:
-    """The first value of `option`, given as `--option value` or else as `--option=value`."""
-    separate = [value for name, value in pairwise(arguments) if name == option]
-    joined = [word.removeprefix(f"{option}=") for word in arguments if word.startswith(f"{option}=")]
-    return next((Path(value) for value in (*separate, *joined) if value), None)
+    """The value of `option`, given as `--option value` or `--option=value`. The last one counts, as for click."""
+    words = [part for word in arguments for part in (word.split("=", 1) if word.startswith("--") else [word])]
+    value = dict(pairwise(words)).get(option)
+    return Path(value) if value else None
 
 
 def _read_nul_separated(pid: int, file: str) -> list[str]:
