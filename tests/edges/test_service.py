@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
-from smeg.edges.system.service import hidden_from_service, parse_startup_error, timeout_error
+import pytest
+
+from smeg.edges.system.service import API, Background, hidden_from_service, parse_startup_error, timeout_error
+from smeg.errors import LocalError
 
 EARLIER = "2026-03-01T09:12:44Z [error    ] actor failed                   actor=gossip\n"
 
@@ -18,6 +22,19 @@ def test_the_error_with_which_a_program_ends_is_the_reason_with_every_line() -> 
 def test_a_program_that_named_no_reason_is_not_given_one() -> None:
     why = parse_startup_error("Traceback (most recent call last):\nOSError\n", "it failed", "tail log")
     assert (why.message, why.hint) == ("smeg-node did not start: it failed", "see `tail log`")
+
+
+def test_the_service_that_failed_is_named() -> None:
+    assert parse_startup_error("error: no\n", "it failed", "log", API).message == "smeg-api did not start: no"
+
+
+def test_a_program_that_cannot_run_is_not_blamed_on_the_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "smeg-node").touch(0o755)
+    monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
+    with pytest.raises(LocalError, match=f"cannot run {tmp_path}/smeg-node"):
+        Background(tmp_path / "control", tmp_path / "log").start()
+    with pytest.raises(LocalError, match="cannot write"):
+        Background(tmp_path / "control", tmp_path).start()
 
 
 def test_a_python_in_a_home_folder_is_named_as_the_reason() -> None:

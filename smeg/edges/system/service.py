@@ -184,7 +184,7 @@ class Systemd:
         # The journal may not have read the service's last lines yet.
         _run(("journalctl", "--sync"))
         output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
-        return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log)
+        return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log, self._name)
 
     def log_command(self, lines: int) -> list[str]:
         """The command that prints the last lines of the log."""
@@ -212,18 +212,21 @@ class Background:
         """Does nothing: a background process cannot start at boot."""
 
     def start(self) -> None:
-        """Raises `LocalError` (`log-failed`)."""
+        """Raises `LocalError` (`log-failed`, `start-failed`)."""
+        command = [executable_path()]
         try:
             self._file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             if self._file.exists() and self._file.stat().st_size > _MAX_LOG:
                 self._file.replace(self._file.with_suffix(".log.1"))
             with open(os.open(self._file, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o640), "ab") as log:
                 self._log_offset = log.tell()
-                command = [executable_path()]
                 self._process = subprocess.Popen(
                     command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
                 )
         except OSError as error:
+            if str(error.filename) == str(command[0]):
+                message = f"cannot run {command[0]}: {error.strerror}"
+                raise LocalError("start-failed", message, "install smegmesh again") from error
             message = f"cannot write {self._file}: {error.strerror}"
             raise LocalError("log-failed", message, "free some disk space") from error
 
@@ -273,11 +276,11 @@ def hidden_from_service(name: str, files: Sequence[Path]) -> Problem | None:
     return None
 
 
-def parse_startup_error(output: str, default_message: str, log: str) -> Problem:
-    """The error at the end of the daemon's output, or else `default_message`. `log` is a command for the hint."""
+def parse_startup_error(output: str, default_message: str, log: str, name: str = NAME) -> Problem:
+    """The error at the end of the output of `name`, or else `default_message`. `log` is a command for the hint."""
     found = _ERROR_AND_HINT.search(output)
     message, hint = found.groups() if found is not None else (default_message, None)
-    return Problem("start-failed", f"{NAME} did not start: {message}", hint or f"see `{log}`")
+    return Problem("start-failed", f"{name} did not start: {message}", hint or f"see `{log}`")
 
 
 Service = Systemd | Background
