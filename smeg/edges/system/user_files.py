@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from smeg.errors import LocalError
@@ -57,11 +57,12 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
 def read_text(file: str) -> str:
     """The text of a file, or of standard input for `-`. Raises `LocalError` (`config-unreadable`)."""
     try:
-        if file == "-":
-            return decode(sys.stdin.buffer.read(_MAX_BYTES))
-        with open(file, "rb") as opened:
-            return decode(opened.read(_MAX_BYTES))
+        with nullcontext(sys.stdin.buffer) if file == "-" else open(file, "rb") as opened:
+            data = opened.read(_MAX_BYTES + 1)
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not a file name"
         hint = "name an existing file, or create one with `smeg-cli config init --output FILE`"
         raise LocalError("config-unreadable", f"cannot read {file}: {reason}", hint) from None
+    if len(data) > _MAX_BYTES:
+        raise LocalError("config-unreadable", f"cannot read {file}: it is larger than 1 MiB", "name a smaller file")
+    return decode(data)
