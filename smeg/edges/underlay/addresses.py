@@ -147,22 +147,23 @@ def has_route(endpoint: Endpoint) -> bool:
 def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
     """Open a TCP connection. A host that has only IPv6 reaches IPv4 addresses through a NAT64. Raises `OSError`."""
     try:
-        return _connect_bypassing_mesh(endpoint, seconds)
+        return _connect_bypassing_mesh([endpoint.host], endpoint.port, seconds)
     except OSError as error:
         if error.errno != errno.ENETUNREACH:
             raise
         prefixes = nat64.prefixes(nat64_addresses())
         with suppress(LocalError):
-            for literal in resolve(endpoint.host, endpoint.port):
-                for host in nat64.synthesise(literal.host, prefixes):
-                    return _connect_bypassing_mesh(Endpoint(host, endpoint.port), seconds)
+            literals = resolve(endpoint.host, endpoint.port)
+            if hosts := [host for literal in literals for host in nat64.synthesise(literal.host, prefixes)]:
+                return _connect_bypassing_mesh(hosts, endpoint.port, seconds)
         raise
 
 
-def _connect_bypassing_mesh(endpoint: Endpoint, seconds: float) -> socket.socket:
-    """A TCP connection that does not go through a mesh. Raises `OSError`."""
+def _connect_bypassing_mesh(hosts: Sequence[str], port: int, seconds: float) -> socket.socket:
+    """A TCP connection to the first address that accepts it, not through a mesh. Raises `OSError`."""
     failure = OSError(errno.EHOSTUNREACH, os.strerror(errno.EHOSTUNREACH))
-    for family, kind, _, _, address in socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM):
+    found = [each for host in hosts for each in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)]
+    for family, kind, _, _, address in found:
         sock = underlay_socket(family, kind)
         try:
             sock.settimeout(seconds)

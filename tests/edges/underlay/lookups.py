@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pathlib
 import queue
+import socket
 import threading
 import time
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
+from smeg.edges.underlay.addresses import connect
 from smeg.edges.underlay.resolver import CACHE_TIME, Resolver
 
 
@@ -43,3 +45,8 @@ def orders_with_two_nat64_prefixes(endpoint: str, wait_seconds: float) -> list[l
         orders.append([str(each) for each in resolver.routable_first(endpoints, time.monotonic())])
     resolver.close()
     return orders
+
+
+def connects_when_only_one_address_listens(listening: str, endpoint: Endpoint) -> bool:
+    with socket.create_server((listening, endpoint.port), family=socket.AF_INET6), connect(endpoint, 5.0) as connection:
+        return connection.getpeername()[0] == listening

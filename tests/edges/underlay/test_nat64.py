@@ -9,8 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.documents.endpoints import Endpoint
 from smeg.edges.underlay.nat64 import advertised_prefixes, embed_ipv4, prefixes, read_prefixes
-from tests.edges.underlay.lookups import orders_with_two_nat64_prefixes
+from tests.edges.underlay.lookups import connects_when_only_one_address_listens, orders_with_two_nat64_prefixes
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world, wait_for
 
@@ -64,6 +65,18 @@ def test_a_host_without_ipv4_follows_the_translator() -> None:
         host.run(["ip", "route", "add", "default", "via", "fd77::9"])
         orders = call_on(host, orders_with_two_nat64_prefixes, "198.51.100.1:51800", 10)
     assert orders == [[f"[2001:db8:{prefix}::c633:6401]:51800"] for prefix in (64, 65)]
+
+
+def test_a_connection_tries_each_translator() -> None:
+    with make_world() as world:
+        host = world.host("phone")
+        host.run(["sh", "-c", "touch hosts && mount --bind hosts /etc/hosts && ip -4 address flush dev eth0"])
+        translated = [f"2001:db8:{prefix}::c633:6401" for prefix in (64, 65)]
+        for address in translated:
+            host.run(["ip", "address", "add", address, "dev", "lo", "nodad"])
+            host.run(["sh", "-c", f"echo {address.replace('c633:6401', '192.0.0.170')} ipv4only.arpa >>hosts"])
+        for address in translated:
+            assert call_on(host, connects_when_only_one_address_listens, address, Endpoint("198.51.100.1", 51800))
 
 
 def test_a_host_with_ipv4_needs_no_translator() -> None:
