@@ -94,7 +94,7 @@ class ExitProbe:
         for target in unanswered:
             if (version := target.address.version) in required_versions:
                 raise LocalError(NO_ANSWER, f"IPv{version} gets no answer through the exit node", _STATUS_HINT)
-        return targets[0]
+        return targets[0]  # It has responded: IPv4 comes first, and is required.
 
     def _check_own_resolvers(self) -> None:
         """Run step 3. Raises `LocalError` if all DNS servers bypass the exit node and none responds."""
