@@ -103,16 +103,18 @@ class Upnp:
         return lost
 
     def _find_connected_service(self) -> tuple[Service, str] | None:
-        """Find and cache the service that has an external address. Returns it with that address, or None."""
+        """Find and cache the service that has an external address. Returns it with that address, or None.
+        A disconnected service may report 0.0.0.0, so that address is the last choice."""
         cached = [self._service] if self._service is not None else []
-        self._service = None
+        self._service = found = None
         for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES)):
             with suppress(OSError, ServiceError, ValueError):
                 response = service.call("GetExternalIPAddress", self._deadline)
                 address = IPv4Address(response.get("NewExternalIPAddress", ""))
-                self._service = service
-                return service, str(address)
-        return None
+                self._service, found = service, (service, str(address))
+                if not address.is_unspecified:
+                    break
+        return found
 
     def _map_first_free_port(self, service: Service, port: InternalPort, wanted: int, seconds: int) -> tuple[int, int]:
         """Returns the external port, `wanted` if possible, and the lifetime. Raises `RemoteError` or `OSError`."""

@@ -96,4 +96,6 @@ class EmulatedRouter:
     def _answer(self, request: bytes) -> bytes:
         if request.startswith(b"GET"):
             return self.description
+        if request.startswith(b"POST /disconnected "):
+            return http(soap(NewExternalIPAddress="0.0.0.0"))
         return self.adding if self.adding and b"#AddPortMapping" in request else self.action

@@ -85,3 +85,11 @@ def test_a_silent_router_is_not_trusted_beyond_the_lease(
     now = lasts + 1
     with pytest.raises(LocalError, match="does not answer"):
         mappings.keep_open([PORT])
+
+
+def test_a_disconnected_service_is_passed_over(router: EmulatedRouter) -> None:
+    disconnected = DESCRIPTION.replace(">/c<", ">/disconnected<")
+    router.description, router.action = http(disconnected.encode()), http(soap())
+    assert "0.0.0.0 is not public" in refusal(router)
+    router.description = http(f"<all>{disconnected}{DESCRIPTION}</all>".encode())
+    assert router.open_port() == OPENED
