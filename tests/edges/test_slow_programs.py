@@ -3,7 +3,7 @@
 import pytest
 
 from smeg.edges.firewalls.firewalld import RELOAD, Policy
-from smeg.edges.system.commands import run
+from smeg.edges.system.commands import find_program, run
 from smeg.problems.nftables import nft_remedy
 
 
@@ -31,3 +31,11 @@ def test_firewalld_is_reloaded_only_if_it_lacks_the_policy(tmp_path, monkeypatch
     monkeypatch.setenv("PATH", str(tmp_path))
     assert Policy()._set_rules({"rule"}, remove_unknown=False) == (({"rule"}, "") if reloads else (set(), error))
     assert (RELOAD in calls.read_text()) == reloads
+
+
+def test_without_a_path_the_usual_folders_are_searched_and_not_the_current_one(monkeypatch, tmp_path):
+    (tmp_path / "stray").touch(0o755)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("PATH")
+    assert find_program("stray") is None
+    assert find_program("sh") is not None

@@ -27,7 +27,7 @@ class CommandResult(Struct, frozen=True):
 
 
 def find_program(program: str) -> str | None:
-    return shutil.which(program, path=os.environ.get("PATH", "") + SBIN)
+    return shutil.which(program, path=(os.environ.get("PATH") or os.defpath) + SBIN)
 
 
 def c_locale_environment() -> dict[str, str]:
