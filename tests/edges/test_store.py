@@ -68,6 +68,15 @@ def test_a_changed_mesh_replaces_the_old_one_and_its_documents_add_up(tmp_path: 
     assert load(tmp_path / "state").meshes == (replace(changed, documents=(b"1", b"2")),)
 
 
+def test_saving_a_mesh_whose_description_was_damaged_meanwhile_keeps_its_documents(tmp_path: Path) -> None:
+    with opened(tmp_path / "state") as store:
+        store.load()
+        store.save_mesh(mesh(documents=(b"1",)))
+        (tmp_path / "state" / "meshes" / ID / "mesh.json").write_text("{}")
+        store.save_mesh(mesh(documents=(b"2",)))
+    assert load(tmp_path / "state").meshes == (mesh(documents=(b"1", b"2")),)
+
+
 def test_a_seed_that_is_not_given_leaves_the_key_file_alone(tmp_path: Path) -> None:
     keep(tmp_path / "state", mesh(root=seed(2), admin=seed(3)), mesh())
     assert load(tmp_path / "state").meshes == (mesh(root=seed(2), admin=seed(3)),)

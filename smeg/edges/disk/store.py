@@ -150,10 +150,11 @@ class Store:
         _check_sizes(mesh.documents)
         with store_errors(f"save mesh {mesh.id} in {folder.path}"):
             ensure_private_folder(self._meshes)
+            had_folder = os.path.lexists(folder.path)  # Also if it is damaged, its documents stay.
             exists = folder.recover()
             try:
                 folder.stage(mesh)
-                if exists:
+                if had_folder:
                     self._documents.replace(mesh.id, (), mesh.documents)
                 else:
                     self._documents.replace_all(mesh.id, mesh.documents)
