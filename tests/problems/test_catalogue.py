@@ -53,13 +53,20 @@ def test_every_kind_is_used_and_gets_the_facts_of_its_remedy():
     files = (file for top in ("smeg", "actors") for file in (ROOT / top).rglob("*.py"))
     texts = [file.read_text() for file in files if file.parent.name != "problems"]
     nodes = [node for text in texts if "smeg.problems" in text for node in ast.walk(ast.parse(text))]
-    assert BY_NAME.keys() - {node.id for node in nodes if isinstance(node, ast.Name)} == set()
+    assert BY_NAME.keys() - set(map(_last_name, nodes)) == set()
     for node in nodes:
         match node:
-            case ast.Call(ast.Attribute(ast.Name(name), "problem" | "error"), [_, *chosen], facts) if name in BY_NAME:
+            case ast.Call(ast.Attribute(kind, "problem" | "error"), [_, *chosen], facts) if _last_name(kind) in BY_NAME:
+                name = _last_name(kind)
                 remedies = BY_NAME[name].remedies
                 for remedy in _possible(chosen[0], remedies) if chosen else [DEFAULT_REMEDY]:
                     assert set(re.findall("{(.*?)}", remedies[remedy])) <= {each.arg for each in facts}, name
+
+
+def _last_name(node):
+    match node:
+        case ast.Name(name) | ast.Attribute(_, name):
+            return name
 
 
 def _possible(chosen, remedies):
