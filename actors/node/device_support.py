@@ -69,6 +69,7 @@ class DeviceSupport:
         return {kind: actor for kind, actor in optional.items() if isinstance(actor, ActorForDevices)}
 
     def _import_actors(self) -> None:
+        self._import_problem = None
         try:
             for actor in self._actors().values():
                 actor.load_code()
