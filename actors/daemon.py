@@ -168,7 +168,8 @@ def _install_signal_handlers(events: _MainQueue) -> None:
 
     def stop(number: int, frame: object) -> None:
         # A second signal ends the process at once. So does the alarm, if the shutdown takes too long.
-        signal.signal(number, signal.SIG_DFL)
+        for each in LEFTOVERS_BY_SIGNAL:
+            signal.signal(each, signal.SIG_DFL)
         signal.alarm(math.ceil(SHUTDOWN_TIMEOUT))
         notify(STOPPING)
         leftovers = LEFTOVERS_BY_SIGNAL[signal.Signals(number)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import sys
 from contextlib import closing
@@ -50,3 +51,16 @@ def test_clean_up_loads_no_actor_if_a_daemon_holds_the_lock(tmp_path: Path) -> N
         ended = subprocess.run(argv, capture_output=True, text=True, timeout=60)
     assert (ended.returncode, ended.stdout) == (1, "")
     assert "already uses" in ended.stderr
+
+
+TWO_SIGNALS = """
+import signal
+from actors.daemon import _install_signal_handlers, _MainQueue
+_install_signal_handlers(_MainQueue())
+signal.raise_signal(signal.SIGINT)
+signal.raise_signal(signal.SIGTERM)
+"""
+
+
+def test_a_second_signal_kills_the_daemon_even_if_it_differs_from_the_first() -> None:
+    assert subprocess.run([sys.executable, "-c", TWO_SIGNALS], check=False, timeout=60).returncode == -signal.SIGTERM
