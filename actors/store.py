@@ -171,9 +171,9 @@ class StoreActor(Actor):
             self._write_soon(now)
             return []
         failures = self._write_pending(now)
-        if not failures:
-            return [message.reply]
-        problem = failures[0].problem
+        problem = next((failure.problem for failure in failures if failure.mesh == message.mesh), None)
+        if problem is None:
+            return [*failures, message.reply]
         hint = f"{problem.hint}; smeg-node then completes this by itself"
         return [*failures, m.Reply(message.reply.request_id, problem=replace(problem, hint=hint))]
 
@@ -183,7 +183,8 @@ class StoreActor(Actor):
             self._write_at = now
 
     def _write_pending(self, now: float) -> list[m.DiskFailed]:
-        self._write_at = None
+        """A caller may ignore the failures: the retry reports them, and gossip brings missing documents again."""
+        failures = []
         for mesh, pending in list(self._pending_by_mesh.items()):
             try:
                 self.disk.replace_documents(mesh, tuple(sorted(pending.obsolete_hashes)), tuple(pending.added.values()))
@@ -192,10 +193,11 @@ class StoreActor(Actor):
             except LocalError as error:
                 # Documents may still arrive for a mesh that was just deleted. They are dropped.
                 if error.problem.code != "mesh-unknown":
-                    self._write_at = now + RETRY_INTERVAL
-                    return [m.DiskFailed(mesh, error.problem)]
+                    failures.append(m.DiskFailed(mesh, error.problem))
+                    continue
             del self._pending_by_mesh[mesh]
-        return []
+        self._write_at = now + RETRY_INTERVAL if failures else None
+        return failures
 
     def _load(self, mesh: str, now: float) -> Iterable[Message]:
         self._write_pending(now)

@@ -8,9 +8,11 @@ from actors.store import RETRY_INTERVAL, StoreActor
 from scenarios.simulated.fakes import MemoryDisk
 from smeg import messages as m
 from smeg.documents.signing import document_hash
+from smeg.errors import LocalError
+from smeg.model.storage.manifest import Manifest
 from smeg.problems.daemon import DATABASE_DAMAGED
 from tests.actors.failing import actor_of, fail, two_meshes
-from tests.edges.stores import ID, mesh, seed
+from tests.edges.stores import ID, OTHER, mesh, seed
 
 
 def started() -> tuple[StoreActor, MemoryDisk]:
@@ -93,3 +95,22 @@ def test_documents_that_still_wait_are_written_when_the_actor_ends() -> None:
     actor.handle(m.DocumentsLearned(ID, (b"last",)), 0.0)
     actor.close()
     assert disk.load_mesh(ID).documents == (b"last",)
+
+
+def test_a_mesh_that_cannot_be_written_does_not_hold_up_another() -> None:
+    actor, disk = started()
+    disk.save_mesh(mesh(OTHER))
+
+    def save_manifest(mesh_id: str, manifest: Manifest) -> None:
+        if mesh_id == ID:
+            raise LocalError("disk-failed", "the folder of this mesh is read-only")
+
+    vars(disk)["save_manifest"] = save_manifest
+    actor.handle(m.SaveManifest(ID, Manifest()), 0.0)
+    actor.handle(m.DocumentsLearned(OTHER, (b"document",)), 0.0)
+    failure, reply = actor.handle(m.SaveManifest(OTHER, Manifest(), m.Reply(7)), 0.0)
+    assert isinstance(failure, m.DiskFailed)
+    assert (failure.mesh, reply) == (ID, m.Reply(7))
+    assert disk.load_mesh(OTHER).documents == (b"document",)
+    actor.settle(0.0)
+    assert actor.next_deadline() == RETRY_INTERVAL
