@@ -172,3 +172,11 @@ def test_watch_waits_only_for_a_daemon_that_has_answered_before(daemon: CannedDa
     assert "waiting" in result.stderr
     daemon.answers["events"] = Problem("daemon-stopping", "it ends", "")
     assert typed(daemon, "watch").exit_code == 1
+
+
+def test_the_last_events_of_a_mesh_are_found_behind_those_of_a_busier_one() -> None:
+    journal = Journal("run")
+    for name in ("quiet", "quiet", "quiet", "busy", "busy"):
+        journal.update(m.MeshStarted(name, name, "", "smeg0"), None, 0)
+    for last, numbers in ((0, []), (2, [2, 3]), (4, [1, 2, 3])):
+        assert [row["number"] for row in journal.since("", None, last, "quiet")["events"]] == numbers

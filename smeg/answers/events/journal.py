@@ -109,19 +109,17 @@ class Journal:
         """The events from `number` on, or the `last` events if `number` is None. If `run` is an earlier run, all events
         are returned. `mesh` filters by mesh name unless it is empty."""
         first = self._next_number - len(self._events)
-        if number is None:
-            start = self._next_number - last
-        elif run == self._run:
-            start = number
-        else:
-            start = 1
-        rows = [
-            cast("EventRow", {"number": sequence, "time": wall, **asdict(event)})
+        start = first if number is None else (number if run == self._run else 1)
+        found = [
+            (sequence, wall, event)
             for sequence, (wall, event) in enumerate(self._events, first)
             if sequence >= start and (not mesh or event.mesh in ("", mesh))
         ]
-        missed = max(0, first - start) if number is not None else 0
-        return {"run": self._run, "next": self._next_number, "missed": missed, "events": rows}
+        rows = [
+            cast("EventRow", {"number": sequence, "time": wall, **asdict(event)})
+            for sequence, wall, event in deque(found, maxlen=last if number is None else None)
+        ]
+        return {"run": self._run, "next": self._next_number, "missed": max(0, first - start), "events": rows}
 
     def _derive_events(self, message: Message, view: MeshView | None) -> Iterator[Event]:
         match message:
