@@ -261,3 +261,13 @@ def test_an_own_offer_is_active_only_while_it_is_advertised() -> None:
     wanted = RoutePolicy(behind=frozenset({DEFAULT, IPv6Network("2001:db8::/64")}))
     offers = own_advertisements(views(world, server).values(), server.key, wanted)
     assert offers == [{"network": "::/0", "active": True}, {"network": "2001:db8::/64", "active": False}]
+
+
+def test_an_installed_route_is_chosen_although_a_shorter_one_is_forecast() -> None:
+    world = chain()
+    world.add("abc", "ac", BRIDGE)
+    world.settle()
+    report = reports(world, "one")
+    candidates = report.ranked(overlay_prefix(world["c"].id))
+    assert report.state_and_rule(candidates[-1], candidates, is_used=False)[0] == "longer"
+    assert report.state_and_rule(candidates[-1], candidates, is_used=True)[0] == "chosen"

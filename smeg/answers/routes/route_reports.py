@@ -85,7 +85,8 @@ class RouteReports(Struct, frozen=True):
         length = len(candidate.route.hops)
         ties = sum(len(other.route.hops) == shortest for other in candidates)
         if length > shortest:
-            return "longer", f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}"
+            reason = f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}"
+            return ("chosen" if is_used else "longer"), reason
         if ties == 1:
             among_several = f"the shortest of {len(candidates)} routes, across {_count_meshes(shortest)}"
             reason = among_several if len(candidates) > 1 else "the only route"
