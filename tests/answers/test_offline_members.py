@@ -111,7 +111,7 @@ def test_the_note_about_one_member_stays_when_another_member_goes() -> None:
 
 def test_the_last_public_peer_is_missed_although_the_machines_at_home_reach_each_other() -> None:
     (note,) = said(household("alice"), pruned=["server"])
-    assert note["message"] == "no answer from server in home, which is needed for routing between meshes"
+    assert note["message"] == "no answer from server in home, which is needed for connections between networks"
     assert "this host reaches the internet" in note["hint"]
     assert "`smeg-cli why server`" in note["hint"]
 

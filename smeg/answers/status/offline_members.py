@@ -62,7 +62,7 @@ def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]
     for member in absent:
         services = list(_provided_services(view, member))
         if member.key in servers:
-            services.append("routing between meshes")
+            services.append("connections between networks")
         is_replaced = member.key in view.pruned and member.record.name in online_names
         if services and is_replaced:
             yield _replaced_note(view, member, services)
