@@ -85,11 +85,12 @@ async def stream(
 async def _event_stream(
     daemon: Daemon, mesh: str | None, batch: Events, is_allowed: _SessionCheck | None
 ) -> AsyncIterator[bytes]:
-    """Yield the events in `batch`, then later ones while the session is valid. Releases the slot at the end."""
+    """Yield the events in `batch`, then later ones while the session is valid. Releases the slot at the end.
+    The server starts this generator even if the client has already disconnected."""
     try:
         idle_seconds = 0.0
         daemon_gone = False
-        yield _sse_event("there", {"run": batch.get("run"), "next": batch.get("next")})
+        yield _there_event(batch)
         while is_allowed is None or await is_allowed():
             for event in batch.get("events") or []:
                 yield _sse_event(str(event.get("kind")), event, f"{batch.get('run')}:{event.get('number')}")
@@ -109,10 +110,16 @@ async def _event_stream(
                 daemon_gone = True
                 continue
             if daemon_gone:
-                yield _sse_event("there", {"run": batch.get("run"), "next": batch.get("next")})
+                yield _there_event(batch)
                 daemon_gone = False
     finally:
         _STREAM_SLOTS.release()
+
+
+def _there_event(batch: Events) -> bytes:
+    """Its id lets a client resume at the start of `batch`, even if it has received no other event."""
+    first = batch["events"][0]["number"] if batch["events"] else batch["next"]
+    return _sse_event("there", {"run": batch["run"], "next": batch["next"]}, f"{batch['run']}:{first - 1}")
 
 
 def _resume_request(mesh: str | None, event_id: str | None) -> EventsRequest | None:

@@ -99,10 +99,10 @@ class OldCreating(OldSettings):
 
 class OldJoining(OldSettings):
     bootstrap: Token = Field(description="A token, not an address.")
-    meshid: str = Field(min_length=1, max_length=128, description="The mesh's id or name.")
+    meshid: str = Field(min_length=1, max_length=128, description="Not used: the token determines the mesh.")
 
 
-_NODE_SETTINGS = "publicEndpoint", "advertiseRoutes", "advertiseDefaults"
+_NODE_SETTINGS = "role", "publicEndpoint", "keepAliveWg", "advertiseRoutes", "advertiseDefaults"
 _ERRORS: dict[int | str, dict[str, Any]] = {status: {"model": OldError} for status in (400, 404, 409, 502, 503, 504)}
 router = APIRouter(responses=_ERRORS)
 

@@ -202,7 +202,9 @@ def test_events_are_streamed_and_none_is_missed(api: Service) -> None:
     connection.request("GET", "/api/v2/events/stream?mesh=paris", headers=with_token)
     stream = connection.getresponse()
     assert stream.getheader("content-type", "").startswith("text/event-stream")
-    assert _next(stream)["event"] == "there"
+    there = _next(stream)
+    assert there["event"] == "there"
+    assert there["id"] == f"{before['run']}:{json.loads(there['data'])['next'] - 1}"
     api.ask("POST", "/api/v2/meshes", {"name": "oslo"})
     api.ask("DELETE", "/api/v2/meshes/oslo")
     later = api.get(f"/api/v2/events?run={before['run']}&since={before['next']}")["events"]
@@ -212,7 +214,8 @@ def test_events_are_streamed_and_none_is_missed(api: Service) -> None:
     resuming = {**with_token, "Last-Event-ID": f"{before['run']}:{before['next'] - 1}"}
     again.request("GET", "/api/v2/events/stream", headers=resuming)
     stream = again.getresponse()
-    received = [_next(stream) for _ in range(len(later) + 1)][1:]
+    assert _next(stream)["id"] == resuming["Last-Event-ID"]
+    received = [_next(stream) for _ in later]
     assert [json.loads(event["data"]) for event in received] == later
     assert received[0]["id"] == f"{before['run']}:{later[0]['number']}"
     again.close()
@@ -264,8 +267,10 @@ def test_the_predecessors_paths_answer_in_its_form(api: Service, second: Service
         "alias", "wgHost", "wgEndpoint", "endpoint", "timestamp", "description", "publicKey", "routes", "services",
         "stats",
     }  # fmt: skip
-    status, made = api.ask("POST", "/api/v1/mesh/create", {"role": "peer", "alias": "web", "advertiseDefaults": True})
+    settings = {"role": "peer", "alias": "web", "keepAliveWg": 9, "advertiseDefaults": True}
+    status, made = api.ask("POST", "/api/v1/mesh/create", settings)
     assert (status, set(made)) == (200, {"meshid", "notes"})
+    assert [note.split()[0] for note in made["notes"]] == ["role", "keepAliveWg", "advertiseDefaults"]
     assert [node["alias"] for node in api.get(f"/api/v1/mesh/{made['meshid']}")["nodes"].values()] == ["web"]
     token = daemons[0].invite(made["meshid"])
     asked = {"bootstrap": token, "meshid": made["meshid"]}

@@ -85,7 +85,6 @@ async function followEvents() {
       for await (const { kind, id, data } of current.events(lastEventId, stream.signal)) {
         lastEventId = id ?? lastEventId;
         frame.showLive(kind !== "away", kind === "away" ? data.message : "");
-        if (kind === "there") lastEventId ||= `${data.run}:${data.next - 1}`;
         if (kind === "there" || kind === "away") continue;
         world.addEvent(data);
         document.dispatchEvent(new CustomEvent("happened", { detail: data }));
