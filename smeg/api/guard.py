@@ -179,6 +179,8 @@ class Guard:
             body = await asyncio.wait_for(_read_body(receive), BODY_TIMEOUT)
         except TimeoutError:
             return Rejection(408, Problem("too-slow", f"the body did not arrive within {BODY_TIMEOUT:g} s"))
+        if body is None:
+            return Rejection(400, Problem("bad-request", "the connection was closed before the end of the request"))
         if rejection := check_body(scope["method"], Headers(scope=scope), len(body)):
             return rejection
         # The session may have been revoked while the client delayed the body.
@@ -222,11 +224,13 @@ def _content_length(headers: Headers) -> int:
     return int(length) if length.isascii() and length.isdigit() and len(length) < 16 else MAX_BODY + 1
 
 
-async def _read_body(receive: Receive) -> bytes:
-    """Read the body, but stop as soon as it exceeds `MAX_BODY`."""
+async def _read_body(receive: Receive) -> bytes | None:
+    """Read the body, but stop as soon as it exceeds `MAX_BODY`. None if the client has disconnected."""
     body = b""
     while len(body) <= MAX_BODY:
         message = await receive()
+        if message["type"] == "http.disconnect":
+            return None
         body += message.get("body", b"")
         if not message.get("more_body", False):
             break

@@ -19,6 +19,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from starlette.datastructures import Headers
 
+from smeg.api.events import MAX_STREAMS
 from smeg.api.guard import MAX_BODY, REJECTED_BURST, AccessPolicy, check_body, check_request
 from smeg.api.main import allowed_hosts, loopback_names
 from smeg.api.serving import MAX_CONNECTIONS
@@ -160,6 +161,33 @@ def test_a_body_without_a_length_is_cut_off_where_it_is_too_long(api: Service) -
     connection.request("POST", PATH, chunks, headers, encode_chunked=True)
     assert connection.getresponse().status == 413
     connection.close()
+
+
+def test_a_request_whose_sender_hangs_up_before_its_end_never_reaches_the_daemon(daemon: CannedDaemon) -> None:
+    before = len(daemon.asked)
+    with api_service(daemon.path) as api, closing(connection_from(api, "127.0.0.1")) as connection:
+        head = f"DELETE {PATH}/paris HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {api.token}\r\n"
+        head += "Content-Length: 2\r\nContent-Type: application/json\r\nExpect: 100-continue\r\n"
+        connection.sock.sendall(f"{head}\r\n".encode())
+        assert connection.sock.recv(100).startswith(b"HTTP/1.1 100")
+    assert daemon.asked[before:] == []
+
+
+def test_a_client_that_hangs_up_before_its_stream_begins_frees_its_slot(tmp_path: Path) -> None:
+    with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
+
+        def hang_up(arguments: object) -> dict[str, object]:
+            connection.close()
+            return {"run": "run", "next": 1, "missed": 0, "events": []}
+
+        daemon.answers["events"] = hang_up
+        for _ in range(2 * MAX_STREAMS):
+            connection = api.connect()
+            daemon.heard.clear()
+            connection.request("GET", "/api/v2/events/stream", headers={"Authorization": f"Bearer {api.token}"})
+            assert daemon.heard.wait(5 * PATIENCE)
+            api.send("GET", "/")
+            connection.close()
 
 
 def test_every_answer_forbids_browsers_to_cache_and_embed_it(api: Service) -> None:
