@@ -31,8 +31,12 @@ def evaluate(expression: str, members: list[Any]) -> Any:
     except subprocess.TimeoutExpired:
         message = f"the query took longer than {TIMEOUT_SECONDS} s"
         raise LocalError("bad-query", message, "use a simpler expression") from None
-    if process.returncode != 0 or len(process.stdout) > MAX_RESULT_BYTES:
+    last_error = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+    if "MemoryError" in last_error or len(process.stdout) > MAX_RESULT_BYTES:
         raise LocalError("bad-query", "the result of the query is too large", "use a simpler expression")
+    if process.returncode != 0:
+        reason = last_error or f"exit status {process.returncode}"
+        raise LocalError("bad-query", f"the query failed: {reason}", "use a simpler expression")
     response = orjson.loads(process.stdout)
     if "error" in response:
         raise LocalError("bad-query", response["error"], response["hint"])

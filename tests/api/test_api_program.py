@@ -63,6 +63,11 @@ def test_a_query_that_asks_for_too_much_is_stopped(monkeypatch: pytest.MonkeyPat
     assert caught.value.problem.code == "bad-query"
 
 
+def test_a_query_that_fails_for_another_reason_is_not_called_too_large() -> None:
+    with pytest.raises(LocalError, match=r"the query failed: .*64-bit"):
+        query.evaluate("ceil(`1e30`)", [])
+
+
 def test_a_daemon_that_does_not_run_is_reported_until_it_starts(tmp_path: Path) -> None:
     socket = tmp_path / "run" / "control.sock"
     with api_service(socket) as api:
