@@ -49,7 +49,7 @@ async def create_web_link(daemon: DaemonParam, access: AccessParam, mesh: MeshIn
     port = access.listeners.port
     blocked, skipped = await anyio.to_thread.run_sync(_blocked_machines, daemon, members, address, port)
     secret = access.sign_ins.new_link(mesh_id)
-    await access.listen_at({address: mesh_id})
+    await access.listen_at({address: mesh_id})  # If this fails, the UI stays enabled, and `MeshAccess` retries.
     link = f"http://{access.listeners.host(address)}/#link={secret}"
     response = WebLink(
         mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=blocked, unchecked=skipped, changed=True
