@@ -62,10 +62,13 @@ class Description(Struct, frozen=True):
     listen_port: int
     keys: Mapping[str, bytes]
     """The public keys of the key files, by stem. `wireguard` is always there."""
-    admission: tuple[bytes, ...]  # The certificates that prove this node's membership.
+    admission: tuple[bytes, ...]
+    """The certificates that prove this node's membership."""
     contacts: tuple[Contact, ...]
+    """The last known endpoints of some members, by which this node finds the mesh again if it loses its database."""
     profile: NodeProfile
-    statics: tuple[Device, ...]  # The devices (plain WireGuard clients).
+    statics: tuple[Device, ...]
+    """The devices: plain WireGuard clients."""
     planned_overlap: int
     """Seconds for which the present key stays valid after a rotation; 0 if there is no planned key."""
     former: tuple[str, int, int]
@@ -246,7 +249,8 @@ def _parse_profile(value: object) -> NodeProfile:
 
 
 def _contact_fields(contact: Contact) -> dict[str, object]:
-    """The fields that `_parse_contact` reads. Release 1.1 ignores `found`."""
+    """A member's CURVE key (ZeroMQ's transport key), its published `endpoints`, and the endpoint in an invitation code
+    at which it was `found`, if any. Release 1.1 ignores `found`."""
     endpoints = [{"host": endpoint.host, "port": endpoint.port} for endpoint in contact.endpoints]
     found = {"found": {"host": contact.found.host, "port": contact.found.port}} if contact.found is not None else {}
     return {"curve": base64(contact.curve), "endpoints": endpoints, **found}
@@ -254,9 +258,9 @@ def _contact_fields(contact: Contact) -> dict[str, object]:
 
 def _parse_contact(value: object) -> Contact:
     match value:
-        case {"curve": curve, "endpoints": list(endpoints), **optional} if len(endpoints) <= MAX_ENDPOINTS:
+        case {"curve": curve_key, "endpoints": list(endpoints), **optional} if len(endpoints) <= MAX_ENDPOINTS:
             found = _parse_endpoint(optional["found"]) if "found" in optional else None
-            return Contact(_decode_bytes(curve, KEY_BYTES), tuple(map(_parse_endpoint, endpoints)), found)
+            return Contact(_decode_bytes(curve_key, KEY_BYTES), tuple(map(_parse_endpoint, endpoints)), found)
     raise ValueError("mesh.json has an invalid contact")
 
 

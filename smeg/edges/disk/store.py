@@ -89,7 +89,7 @@ class Store:
                 for name in _NODE_KEYS:
                     (self._folder / name).unlink(missing_ok=True)
             has_meshes = not was_replaced and any(self._meshes.glob("*/mesh.json"))
-            identity, curve = self._load_node_keys(must_exist=has_meshes)
+            identity_key, transport_key = self._load_node_keys(must_exist=has_meshes)
             is_new_database = self._documents.open()
             if is_new_database and has_meshes:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
@@ -104,7 +104,7 @@ class Store:
             # Delete the documents of unfinished joins and removed meshes. After a failure, the next start retries.
             self._documents.keep_only(not_loaded.union(mesh.id for mesh in meshes))
         problems.extend(self.take_problems())
-        return Loaded(identity, curve, loaded, tuple(problems), read_ended_meshes(self._folder))
+        return Loaded(identity_key, transport_key, loaded, tuple(problems), read_ended_meshes(self._folder))
 
     def load_mesh(self, mesh: str) -> StoredMesh:
         """Load one mesh again. If the database is damaged, the mesh has no documents.

@@ -122,9 +122,8 @@ def _problem(blocked: Collection[_Blocked]) -> Problem:
     commands = ", ".join(dict.fromkeys(f"`{each.list_command}`" for each in blocked))
     shown = f"{', '.join(addresses[:MAX_SHOWN])}{more} in {', '.join(subnets)}"
     message = f"the firewall drops the packets of members for {shown} before routing (see {commands})"
-    problem = CONTAINERS_BLOCKED.problem(
-        message, interfaces=":".join(dict.fromkeys(each.interface for each in blocked))
-    )
+    interfaces = ":".join(dict.fromkeys(each.interface for each in blocked))
+    problem = CONTAINERS_BLOCKED.problem(message, interfaces=interfaces)
     return BlockedSubnets(problem.code, problem.message, problem.hint, subnets)
 
 

@@ -6,7 +6,7 @@
 - Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the address with the
   most is cut. So a flooder loses its own connections, and a new node elsewhere has time to send.
 
-The same sweep replies to requests for this node's key (`key_queries.py`). `curve` is always a public CURVE key.
+A periodic sweep also replies to key queries (`key_queries.py`). `curve` is a public CURVE key (ZeroMQ's transport key).
 """
 
 from __future__ import annotations

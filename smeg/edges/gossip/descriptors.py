@@ -6,6 +6,7 @@ and only socket calls are used, which fail on any other kind of descriptor.
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import socket
@@ -20,6 +21,7 @@ from msgspec import Struct
 from smeg.edges.system.sockets import parse_address
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
+_TCP_SOCKET = socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
 _TCP_INFO = 11
 """The option's number on Linux. On other systems the call fails, as if the descriptor were not a TCP socket."""
 _RTT_AND_BYTES = struct.Struct("=68xII52xQ64xQ")
@@ -58,8 +60,7 @@ def tcp_info(descriptor: int) -> TcpInfo | None:
 
 
 def _read_tcp_info(descriptor: int, size: int) -> bytes | None:
-    kind = socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
-    with suppress(OSError, ValueError), _wrap_descriptor(descriptor, *kind) as tcp:  # -1 raises ValueError.
+    with suppress(OSError), _wrap_descriptor(descriptor, *_TCP_SOCKET) as tcp:
         return tcp.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, size)
     return None
 
@@ -70,15 +71,12 @@ def round_trip(descriptor: int) -> RoundTrip:
 
 
 def receive_idle_time(descriptor: int) -> float | None:
-    """Seconds since data arrived; 0 if the receive window may be closed; None for a closed connection or fd -1."""
-    try:
-        with _wrap_descriptor(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
-            info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _LAST_DATA.size)
-            (unread,) = struct.unpack("i", fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)))
-    except (OSError, ValueError):
-        return None
-    milliseconds: int = _LAST_DATA.unpack(info)[0]
-    return milliseconds / 1000 if unread < _FULL_WINDOW_BYTES else 0.0
+    """Seconds since data arrived; 0 if the receive window may be closed; None if the connection is closed."""
+    with suppress(OSError), _wrap_descriptor(descriptor, *_TCP_SOCKET) as tcp:
+        milliseconds: int = _LAST_DATA.unpack(tcp.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _LAST_DATA.size))[0]
+        (unread,) = struct.unpack("i", fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)))
+        return milliseconds / 1000 if unread < _FULL_WINDOW_BYTES else 0.0
+    return None
 
 
 def is_backing_off(descriptor: int) -> bool:
@@ -106,14 +104,12 @@ def remote_address(descriptor: int) -> str:
 
 def source(descriptor: int) -> str:
     """The remote IPv4 address or IPv6 /64, for per-host limits. Empty if the connection is closed."""
-    try:
-        with _wrap_descriptor(descriptor) as connection:
-            address = _ip_of(connection.getpeername())
-    except OSError:
-        return ""
-    if isinstance(address, IPv6Address):
-        return f"{IPv6Address(int(address) >> _SUBNET_BITS << _SUBNET_BITS)}/{_SUBNET_BITS}"
-    return str(address or "")
+    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
+        address = _ip_of(connection.getpeername())
+        if isinstance(address, IPv6Address):
+            return f"{IPv6Address(int(address) >> _SUBNET_BITS << _SUBNET_BITS)}/{_SUBNET_BITS}"
+        return str(address or "")
+    return ""
 
 
 def set_user_timeout(descriptor: int, seconds: float) -> None:
@@ -151,6 +147,8 @@ def _ip_of(name: object) -> IPv4Address | IPv6Address | None:
 def _wrap_descriptor(descriptor: int, family: int = -1, kind: int = -1, protocol: int = -1) -> Iterator[socket.socket]:
     """Wrap a descriptor in a socket object without taking ownership. Raises `OSError` if it is not a socket. Passing
     family, type and protocol saves Python from querying them, and defers that error to the first use."""
+    if descriptor < 0:
+        raise OSError(errno.EBADF, os.strerror(errno.EBADF))
     connection = socket.socket(family, kind, protocol, descriptor)
     try:
         yield connection

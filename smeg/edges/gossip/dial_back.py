@@ -1,8 +1,8 @@
 """Tests, at a member's request, whether it is reachable from outside, by dialling it back as in libp2p's AutoNAT.
 
-The test uses fresh sockets, so it gains nothing from existing NAT or firewall state. TCP works if the CURVE handshake
-succeeds, and UDP works if WireGuard responds to a handshake initiation. An optional ping to the member's mesh address
-shows whether its firewall allows traffic from the tunnel.
+The test uses fresh sockets, so it gains nothing from existing NAT or firewall state. TCP works if ZeroMQ's encryption
+handshake (CURVE) succeeds, and UDP works if WireGuard responds to a handshake initiation. An optional ping to the
+member's mesh address shows whether its firewall allows traffic from the tunnel.
 
 Only *proven* endpoints are dialled: those at the address from which the member connects (`proven_endpoints.py`).
 """
@@ -59,6 +59,7 @@ class DialBackAttempt:
         self.probe_at = now
         families = {family_of(endpoint.host) for endpoint in self.wireguard.endpoints}
         with ExitStack() as opened:
+            # The payload starts with `mark`, so that this ping does not count as use of the tunnel.
             self.echo = Echo(request.ping_address, mark=ROUTINE_TEST_PREFIX) if request.ping_address else None
             if self.echo is not None:
                 opened.callback(self.echo.close)

@@ -1,4 +1,4 @@
-"""Defines the transport's connection events. Nodes are identified only by `curve`, their public CURVE key."""
+"""Defines the connection events of the ZeroMQ transport. `curve` is a node's public key for its encryption, CURVE."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Reason(StrEnum):
     HANDSHAKE_TIMEOUT = "the handshake timed out"
     """The server is overloaded, hangs, or is rate-limiting non-members."""
     DENIED = "the handshake was rejected"
-    """The server's ZAP handler denied this node's key."""
+    """The server's authentication handler denied this node's key."""
     NO_ANSWER = "no answer after the handshake"
     ENDPOINT_IN_USE = "this endpoint is in use for another key"
     BAD_ENDPOINT = "not a literal address and port"
@@ -45,7 +45,7 @@ class InboundOpened(Struct, frozen=True):
 
 
 class Connected(Struct, frozen=True):
-    """An outbound connection is established: the hello was answered, and messages can be sent."""
+    """An outbound connection is established: its first message was answered, and others can be sent."""
 
     curve: bytes
     endpoint: Endpoint

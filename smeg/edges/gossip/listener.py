@@ -1,4 +1,4 @@
-"""Binds the gossip port, on which this node is the CURVE server, and tracks connections with the socket monitor.
+"""Binds the gossip port, and tracks its connections with ZeroMQ's socket monitor.
 
 When file descriptors run out, libzmq would busy-loop on accept(2), so the socket is unbound for a moment.
 """
@@ -52,6 +52,7 @@ _NO_IPV6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL, errno.ENODEV, err
 
 class Listener:
     """Binds on construction, like `socketserver`. `address` is an IP address, or `*` for all. Port 0 picks a free one.
+    `curve` is this node's secret key for ZeroMQ's encryption, CURVE.
 
     Raises `LocalError` with code `port-in-use`, `address-not-here`, `port-forbidden` or `cannot-listen`.
     """

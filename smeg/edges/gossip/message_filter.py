@@ -1,4 +1,4 @@
-"""Authorises and rate-limits each received message, by the sender's CURVE key (`curve`) and the channel.
+"""Authorises and rate-limits each received message, by its channel and its sender's ZeroMQ CURVE key (`curve`).
 
 Every message is checked, because a connection stays open when its key joins or is evicted. No payload is read.
 """

@@ -18,7 +18,7 @@ class MemberRateLimiter:
         self._bytes_per_message = limits.member_message_bytes
 
     def take(self, curve: bytes, channel: bytes, size: int, now: float) -> bool:
-        """Charge `size` bytes to the member with the CURVE key `curve`. Returns False if it is over its limit."""
+        """Charge `size` bytes to the member with the ZeroMQ public key `curve`. Returns False if over the limit."""
         if channel == _TUNNEL:
             return self._tunnels.take(curve, now, size)
         return self._gossip.take(curve, now, size + self._bytes_per_message)

@@ -1,4 +1,4 @@
-"""Sends messages to nodes by public CURVE key (`curve`): picks the connection, and rate-limits each receiver.
+"""Sends messages to nodes by ZeroMQ CURVE key (`curve`): picks the connection, and rate-limits each receiver.
 
 An outbound connection is preferred to an inbound one. Sending never blocks: a message that cannot be queued is dropped,
 and counted by reason.

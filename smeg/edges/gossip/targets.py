@@ -63,7 +63,7 @@ class Attempt(Struct):
 
 
 class Target(Struct):
-    """A node that is being dialled, identified by its public CURVE key."""
+    """A node that is being dialled, identified by its public CURVE key (ZeroMQ's transport key)."""
 
     curve: bytes
     endpoints: tuple[Endpoint, ...]

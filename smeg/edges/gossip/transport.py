@@ -1,8 +1,8 @@
 """Provides the gossip transport: one listening and one dialling ZeroMQ socket, shared by all meshes of a daemon.
 
-Every delivered message is well-formed, comes from an authenticated CURVE key, and is on a channel that this key may
-use, as a member or a non-member. The transport does not know which mesh a member belongs to. It never reads a payload,
-never blocks, and is not thread-safe.
+Every delivered message is well-formed, comes from an authenticated CURVE key (ZeroMQ's transport key), and is on a
+channel that this key may use, as a member or a non-member. The transport does not know which mesh a member belongs to.
+It never reads a payload, never blocks, and is not thread-safe.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Inbound(Struct, frozen=True):
     channel: bytes
     payload: bytes
     address: str = ""
-    """The source address. Like `rtt`, it is set only on the `DIAL_BACK` channel."""
+    """The source address. Like `rtt`, it is set only for `DIAL_BACK`, a request to test if the sender is reachable."""
     rtt: RoundTrip = UNKNOWN_RTT
     arrived_at: float | None = None
     """Set only during a backlog: when the connection last received data or, if closed, when the backlog began."""

@@ -119,7 +119,7 @@ class _Outbound(Struct):
 
 
 class HeartbeatChannel:
-    """Exchanges UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve`: a member's public CURVE key."""
+    """Exchanges UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve` is a member's ZeroMQ key."""
 
     def __init__(self) -> None:
         self._sockets = HeartbeatSockets()

@@ -165,9 +165,10 @@ class TunnelSockets:
         """Become the responder after a handshake initiation. A lingering proxy is revived only if the member has
         requested TCP. A missing one is always opened, because a restart may have lost the request."""
         proxy = self._proxies.get((mesh, key))
+        requesters = self._requesters.get(mesh)
         if proxy is None:
             self._get_or_open(mesh, key, now)
-        elif proxy.state is _State.LINGERING and self._has_requested_tcp(mesh, key):
+        elif proxy.state is _State.LINGERING and (requesters is None or key in requesters):
             proxy.state = _State.RESPONDER
             self._changed = True
 
@@ -182,10 +183,6 @@ class TunnelSockets:
             # Nothing listens on WireGuard's port while the interface is being created.
             with suppress(OSError):
                 proxy.socket.send(packet)
-
-    def _has_requested_tcp(self, mesh: str, key: NodeKey) -> bool:
-        requesters = self._requesters.get(mesh)
-        return requesters is None or key in requesters
 
     def poll(self, schedule: Schedule) -> list[m.TcpTunnels]:
         """Close expired proxies. If any proxy has changed since the last call, return the tunnels of each mesh."""

@@ -99,6 +99,7 @@ def _summarize(listed: list[ForeignRule] | None, default_like: list[ListedRoute]
         if final_rule.table != MAIN_TABLE or is_before_own_rules:
             uplink = uplinks[final_rule.table]
             diversion = FullTunnelRule(final_rule.priority, final_rule.table, uplink, is_tunnel(uplink))
+    # A final rule for another table counts, too: behind it, the rule for the main table would never be used.
     has_main_rule = final_rule is not None
     return ForeignRuleSummary(local_priority, has_main_rule, diversion, tuple(listed))
 

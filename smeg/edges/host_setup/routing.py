@@ -9,7 +9,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Collection, Iterator, Mapping, Set
 from contextlib import contextmanager
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface
 
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.wireguard.routes import Routes
@@ -35,6 +35,7 @@ _SINK_LINK_KINDS = ("bridge", "dummy", "wireguard")
 them discards all packets."""
 _SINK_MTU = 1500
 _EXIT_PRIORITIES_OF_RELEASE_1_2 = (21244, 32770)
+"""A rule there that is `unmarked` (`not fwmark`) is not for an exit node, but for shared subnets."""
 
 
 class HostRouting:
@@ -79,6 +80,7 @@ class HostRouting:
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
             if rule.priority in EXIT_RULES or (rule.priority in _EXIT_PRIORITIES_OF_RELEASE_1_2 and not rule.unmarked):
                 self._ip.remove_rule(rule)
+        # `UNMARKED_TABLE` routes all but WireGuard's own packets. Its default routes are those for the exit node.
         for route in self._ip.routes(4):
             if route.table == UNMARKED_TABLE and not route.prefix.prefixlen:
                 self._ip.remove_route(route)
@@ -175,6 +177,4 @@ def _kernel_route(route: HostRoute, indexes: Mapping[str, int]) -> KernelRoute:
 
 
 def _may_be_mesh_address(address: object) -> bool:
-    return (
-        isinstance(address, IPv4Interface) and address.network.prefixlen == 32 and is_private(IPv4Network(address.ip))
-    )
+    return isinstance(address, IPv4Interface) and address.network.prefixlen == 32 and is_private(address.network)

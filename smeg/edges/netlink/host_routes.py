@@ -85,7 +85,8 @@ class RoutedIpv4:
 
 
 def _is_underlay_route(route: ListedRoute) -> bool:
-    """For IPv4 only the main table counts. Container networks reserve their addresses there by blackhole routes."""
+    """Whether the route leads neither into a mesh nor to `SINK_INTERFACE`, the kill switch's dummy interface. For IPv4
+    only the main table counts. Container networks reserve their addresses there by blackhole routes."""
     if route.interface.startswith(MESH_PREFIX) or route.interface == SINK_INTERFACE:
         return False
     if route.prefix.version == 4:

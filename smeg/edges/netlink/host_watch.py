@@ -17,6 +17,7 @@ from smeg.edges.system.sockets import (
     RETURN_LENGTH,
     Instruction,
     attach_filter,
+    closed_on_error,
     discard_waiting,
 )
 from smeg.model.host_setup.kernel_routing import PROTOCOL
@@ -139,12 +140,9 @@ def nftables_generation() -> int:
 def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> socket.socket | None:
     with suppress(OSError):
         sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
-        try:
+        with closed_on_error(sock):
             attach_filter(sock, program)
             sock.bind((0, groups))
-        except OSError:
-            sock.close()
-            raise
         return sock
     return None
 

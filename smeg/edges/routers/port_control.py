@@ -32,7 +32,7 @@ _REFUSAL_REASONS = {
 
 
 class PortControl:
-    """A `MappingClient` for one router. Only the 12-byte `nonce` that created a mapping can renew or delete it."""
+    """Manages port mappings on one router. Only the 12-byte `nonce` that created a mapping can renew or delete it."""
 
     def __init__(self, router: str, nonce: bytes) -> None:
         self._router = router
@@ -61,6 +61,7 @@ class PortControl:
         return Lease(Endpoint(str(external_address), assigned_port), lifetime)
 
     def close(self, port: InternalPort, external: int) -> bool:
+        """Delete the mapping, by a lifetime of 0. Returns whether the router responded, even with a refusal."""
         try:
             return self.open(port, external, 0) is not None
         except RemoteError:

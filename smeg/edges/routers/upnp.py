@@ -9,7 +9,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from html import escape
 from http.client import HTTPException
 from ipaddress import IPv4Address
@@ -61,7 +61,7 @@ _MAX_ERROR_CHARACTERS = 100
 
 
 class Upnp:
-    """A `MappingClient` for one router."""
+    """Manages port mappings on one router."""
 
     def __init__(self, router: str) -> None:
         self._router = router
@@ -241,13 +241,11 @@ def _request(
         parts = urlsplit(url)
         if parts.scheme != "http" or parts.hostname != router:
             raise ConnectionError(f"{url} is not on the router")
-        connection = ConnectionWithDeadline(router, parts.port or 80, min(deadline, time.monotonic() + HTTP_TIMEOUT))
-        try:
+        request_deadline = min(deadline, time.monotonic() + HTTP_TIMEOUT)
+        with closing(ConnectionWithDeadline(router, parts.port or 80, request_deadline)) as connection:
             connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, headers)
             with connection.getresponse() as response:
                 data = response.read(_MAX_BYTES)
-        finally:
-            connection.close()
         # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
         text = data.decode(detect_encoding(data), "replace")
         if "<!DOCTYPE" in text:

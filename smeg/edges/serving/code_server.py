@@ -21,7 +21,6 @@ import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from ipaddress import IPv6Address
 from typing import Any
 
 import msgspec
@@ -32,6 +31,7 @@ from smeg.edges.routers.port_mapping import PortMappings
 from smeg.edges.serving.callers import is_authorised
 from smeg.edges.serving.code_offering import local_address
 from smeg.edges.serving.nobody import become_nobody
+from smeg.edges.system.sockets import parse_address
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
 from smeg.local.codes.short_codes import ActiveCodes
@@ -79,13 +79,8 @@ class SilentConnections:
 
 def _source_prefix(peer: tuple[str, int] | None) -> bytes:
     """Identifies a remote host: its IPv4 address or IPv6 /64."""
-    if peer is None:
-        return b""
-    host, *_ = peer
-    if ":" not in host:
-        return host.encode()
-    address = IPv6Address(host.partition("%")[0])
-    return address.packed if address.ipv4_mapped is not None else address.packed[:8]
+    address = parse_address(peer[0]) if peer is not None else None
+    return address.packed[:8] if address is not None else b""
 
 
 class RouterPort:

@@ -1,4 +1,4 @@
-"""Creates the control socket's file and folder, locks the folder, and grants groups access.
+"""Creates the control socket's file and folder, locks the folder, and grants groups access (`viewers`: read-only).
 
 An unprivileged daemon gets the socket from its root helper. The file then belongs to root, so clients trust it.
 """

@@ -18,6 +18,7 @@ from smeg.edges.netlink.conntrack import original_destination
 from smeg.edges.serving import dns_server
 from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, UDP_BATCH, ReceivedQuery, tcp_queries
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
+from smeg.edges.system.sockets import closed_on_error
 
 MAX_PENDING, MAX_PENDING_PER_CLIENT = 512, 192
 """Limits on queries that await an upstream server: in total, and per client address."""
@@ -54,14 +55,11 @@ class ExitDnsListener(TcpServer):
 
     def __init__(self, interface: str, port: int) -> None:
         self._udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        try:
+        with closed_on_error(self._udp):
             bind_to_interface(self._udp, interface)
             self._udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             self._udp.bind((str(_ALL_ADDRESSES), port))
             super().__init__(_ALL_ADDRESSES, port, dns_server.MAX_CONNECTIONS, dns_server.IDLE_TIMEOUT, interface)
-        except OSError:
-            self._udp.close()
-            raise
         self._epoll.register(self._udp, select.EPOLLIN)
 
     def receive(self, now: float) -> list[RedirectedQuery]:

@@ -9,6 +9,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from msgspec import Struct, field
 
+from smeg.edges.system.sockets import closed_on_error
 from smeg.schedule import Schedule
 
 MAX_UNSENT = 64 * 1024
@@ -59,15 +60,12 @@ class TcpServer:
         self._connections: dict[int, Connection] = {}
         self._paused_until: float | None = None
         self._listener = socket.socket(family_of(address), socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-        try:
+        with closed_on_error(self._listener):
             self._listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if interface:
                 bind_to_interface(self._listener, interface)
             self._listener.bind((str(address), port))
             self._listener.listen(_BACKLOG)
-        except OSError:
-            self._listener.close()
-            raise
         self.port: int = self._listener.getsockname()[1]
         self.endpoint = f"[{address}]:{self.port}" if address.version == 6 else f"{address}:{self.port}"
         self._epoll = select.epoll()
@@ -105,14 +103,14 @@ class TcpServer:
         self._epoll.close()
 
     def _poll(self, on_data: Callable[[Connection], None], is_allowed: Callable[[Address], bool], now: float) -> None:
-        """Accept, read and write whatever is ready. `on_data` is called for each connection with new input."""
+        """Accept, read and write whatever is ready. `on_data` is called for each connection with new input. It may
+        append to `unsent`, but must not call `send`, which can close the connection."""
         for descriptor, events in self._epoll.poll(0):
             if descriptor == self._listener.fileno():
                 self._accept(is_allowed, now)
             elif (connection := self._connections.get(descriptor)) is not None:
                 may_read = events & ~select.EPOLLOUT and connection.is_reading
-                got_data = _read(connection) if may_read else False
-                if got_data:
+                if may_read and _read(connection):
                     on_data(connection)
                 elif events & (select.EPOLLERR | select.EPOLLHUP):
                     connection.abort()

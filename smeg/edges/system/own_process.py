@@ -39,6 +39,8 @@ def raise_open_file_limit() -> int:
 
 
 def own_privileges(has_helper: bool, why_root: str | None) -> DaemonPrivileges:
+    """`has_helper` says whether a separate process does the work that needs root. `why_root` is the reason why the
+    daemon has stayed root although its service asks for another user."""
     try:
         user = pwd.getpwuid(os.geteuid()).pw_name
     except KeyError:

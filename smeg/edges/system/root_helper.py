@@ -180,7 +180,8 @@ def ask_for_descriptors(request: Request) -> list[int]:
 
 
 class CommandsInHelper:
-    """Like a `CommandSequence`, for a request for which the helper runs commands."""
+    """Has the helper run the commands for a request, without blocking. `poll` returns True once they have ended, and
+    `error` is then empty on success."""
 
     def __init__(self, request: Request, limit: float) -> None:
         """`limit` is in seconds, for all commands together."""

@@ -72,8 +72,6 @@ def _shipped_text(file: str) -> str:
 
 
 class Systemd:
-    """Manages the systemd service `name`."""
-
     def __init__(self, name: str = NAME) -> None:
         self._name = name
         self._unit = f"{name}.service"

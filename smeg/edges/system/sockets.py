@@ -6,8 +6,8 @@ import ctypes
 import select
 import socket
 import struct
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -52,6 +52,16 @@ def underlay_socket(family: socket.AddressFamily, kind: int) -> socket.socket:
     with suppress(PermissionError):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
     return sock
+
+
+@contextmanager
+def closed_on_error(sock: socket.socket) -> Iterator[None]:
+    """Close `sock` if the block that sets it up raises `OSError`, and re-raise."""
+    try:
+        yield
+    except OSError:
+        sock.close()
+        raise
 
 
 def set_receive_buffer(receiver: socket.socket, size: int) -> None:

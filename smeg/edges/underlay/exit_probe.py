@@ -24,7 +24,7 @@ from msgspec import Struct
 
 from smeg.edges.dns.nameservers import effective_nameservers
 from smeg.edges.netlink.route_lookup import egress_for
-from smeg.edges.system.sockets import family_of, is_readable
+from smeg.edges.system.sockets import closed_on_error, family_of, is_readable
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER, NO_ANSWER
 from smeg.model.tunnels.interface import EXIT_MARK
@@ -148,13 +148,10 @@ def _mesh_target(address: Address) -> _Target:
 
 def _open_socket(target: _Target, kind: socket.SocketKind) -> socket.socket:
     sock = socket.socket(family_of(str(target.address)), kind | socket.SOCK_NONBLOCK)
-    try:
+    with closed_on_error(sock):
         if target.interface:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, target.interface.encode())
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, EXIT_MARK)
-    except OSError:
-        sock.close()
-        raise
     return sock
 
 

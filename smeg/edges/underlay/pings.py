@@ -12,10 +12,10 @@ import os
 import socket
 import struct
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from ipaddress import IPv6Address
 
-from smeg.edges.system.sockets import accept_only_icmp6_type, is_readable
+from smeg.edges.system.sockets import accept_only_icmp6_type, closed_on_error, is_readable
 from smeg.host.own_pings import ECHO_ID, SELF_TEST_PREFIX
 
 _ECHO_REQUEST = 128
@@ -80,16 +80,13 @@ class Echo:
 
 def ping_once(address: str, seconds: float, source: str = "::") -> float | None:
     """Ping once, and return the RTT in seconds. None after a timeout, or if this user may not send echo requests."""
-    echo = Echo(address, source)
-    started = time.monotonic()
-    try:
+    with closing(Echo(address, source)) as echo:
+        started = time.monotonic()
         if not echo.send():
             return None
         while (left := started + seconds - time.monotonic()) > 0 and echo.socket is not None:
             if is_readable(echo.socket, left) and echo.poll_reply():
                 return time.monotonic() - started
-    finally:
-        echo.close()
     return None
 
 
@@ -110,14 +107,15 @@ class Pings:
         self._socket: socket.socket | None = None
 
     def send(self, to: IPv6Address, number: int, size: int) -> None:
-        """`size`: bytes of the whole packet."""
+        """Send a request that is padded to `size` bytes, including the IPv6 header."""
         body = _BODY.pack(number, time.time()).ljust(size - _IPV6_HEADER_BYTES - _HEADER.size, b"\0")
         # An echo request that cannot be sent counts as lost.
         with suppress(OSError):
             self._ensure_open().sendto(_HEADER.pack(_ECHO_REQUEST, 0, 0, ECHO_ID, number & 0xFFFF) + body, (str(to), 0))
 
     def take_replies(self) -> list[tuple[IPv6Address, int, float]]:
-        """Read the waiting replies, as (sender, request number, RTT in seconds)."""
+        """Read the waiting replies, as (sender, request number, RTT in seconds). The RTT is computed from a timestamp
+        in the reply, so the caller must discard values above its timeout."""
         replies: list[tuple[IPv6Address, int, float]] = []
         if (sock := self._socket) is None:
             return replies
@@ -145,14 +143,11 @@ class Pings:
     def _ensure_open(self) -> socket.socket:
         if self._socket is None:
             sock = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
-            try:
+            with closed_on_error(sock):
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.encode())
                 sock.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
                 sock.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _IPV6_PMTUDISC_PROBE)
                 accept_only_icmp6_type(sock, _ECHO_REPLY)
-            except OSError:
-                sock.close()
-                raise
             self._socket = sock
         return self._socket
 

@@ -14,6 +14,7 @@ from smeg.edges.system.sockets import (
     LOAD_TWO_BYTES,
     RETURN_LENGTH,
     attach_filter,
+    closed_on_error,
 )
 from smeg.host.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX
 
@@ -25,22 +26,23 @@ _MAPPED_PREFIX = IPv6Address("::ffff:0:0").packed[:12]
 _ETH_P_ALL = 0x0003
 _ECHO_DATA = _IPV6_HEADER + 8
 """The offset of the data of an echo request or reply."""
+# A jump is (opcode, instructions to skip if true, instructions to skip if false, operand).
 _FILTER = (
-    (LOAD_BYTE, 0, 0, 6),
-    (JUMP_IF_EQUAL, 0, 8, socket.IPPROTO_ICMPV6),
-    (LOAD_TWO_BYTES, 0, 0, _IPV6_HEADER + 4),
-    (JUMP_IF_EQUAL, 7, 0, ECHO_ID),
-    # A load beyond the end of a packet would drop the packet.
-    (LOAD_LENGTH, 0, 0, 0),
-    (JUMP_IF_AT_LEAST, 0, 4, _ECHO_DATA + len(ROUTINE_TEST_PREFIX)),
+    (LOAD_BYTE, 0, 0, 6),  # IPv6's next header.
+    (JUMP_IF_EQUAL, 0, 8, socket.IPPROTO_ICMPV6),  # If false, keep.
+    (LOAD_TWO_BYTES, 0, 0, _IPV6_HEADER + 4),  # The echo identifier.
+    (JUMP_IF_EQUAL, 7, 0, ECHO_ID),  # If true, drop.
+    (LOAD_LENGTH, 0, 0, 0),  # A load beyond the end of a packet would drop the packet.
+    (JUMP_IF_AT_LEAST, 0, 4, _ECHO_DATA + len(ROUTINE_TEST_PREFIX)),  # If false, keep.
     (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA),
-    (JUMP_IF_EQUAL, 0, 2, int.from_bytes(ROUTINE_TEST_PREFIX[:4], "big")),
+    (JUMP_IF_EQUAL, 0, 2, int.from_bytes(ROUTINE_TEST_PREFIX[:4], "big")),  # If false, keep.
     (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA + 4),
-    (JUMP_IF_EQUAL, 1, 0, int.from_bytes(ROUTINE_TEST_PREFIX[4:], "big")),
-    (RETURN_LENGTH, 0, 0, _IPV6_HEADER),
-    (RETURN_LENGTH, 0, 0, 0),
+    (JUMP_IF_EQUAL, 1, 0, int.from_bytes(ROUTINE_TEST_PREFIX[4:], "big")),  # If true, drop.
+    (RETURN_LENGTH, 0, 0, _IPV6_HEADER),  # Keep.
+    (RETURN_LENGTH, 0, 0, 0),  # Drop.
 )
-"""A classic BPF filter that keeps each packet's IP header, but drops the daemons' own test pings and replies."""
+"""A classic BPF filter that keeps each packet's IP header, but drops the daemons' own test pings and replies. These
+have the identifier `ECHO_ID`, or data that starts with the 8 bytes of `ROUTINE_TEST_PREFIX`."""
 _BUFFER_BYTES = 32 * 1024
 """The receive buffer in bytes. Packets that do not fit are dropped, which makes the capture a sample."""
 _MAX_PACKETS = 256
@@ -83,11 +85,8 @@ class TrafficSample:
 
     def _open(self) -> socket.socket:
         sock = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)
-        try:
+        with closed_on_error(sock):
             attach_filter(sock, _FILTER)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
             sock.bind((self._interface, _ETH_P_ALL))
-        except OSError:
-            sock.close()
-            raise
         return sock

@@ -127,6 +127,7 @@ class HostBackend(ABC):
     def apply(self, operations: tuple[Operation, ...]) -> None:
         interface = self._require_open()
         for batch in batches(operations):
+            # Only peer operations are batched; every other batch has one operation.
             match batch[0]:
                 case SetInterface(listen_port, mtu):
                     check_mtu(interface.spec.name, mtu)
