@@ -128,6 +128,7 @@ class Heartbeat(Scheduled):
                 self._detector.host_answered(message.member, now)
             case m.SleptOrMoved():
                 self._reports.discount_silence(SILENCE_SECONDS, now)
+                # The alarm warns of false reports that this node is dead. Those about this absence are not false.
                 self._dissemination.alarm.suppress(now)
                 if message.has_slept:
                     self._reports.woke_up()
@@ -346,6 +347,8 @@ class Heartbeat(Scheduled):
         return beat.pack(PayloadKind.BEAT.value)
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
+        """Send a due heartbeat to the first half of the observers, and to the clients whose round-robin turn it is. The
+        second half of the observers gets it half a second later, which is between two due heartbeats."""
         now, lag = schedule.now, self._lag_monitor.lag(schedule.now)
         self._beats.note_epoch(self._roll_call.epoch, now)
         if not self._beats.is_due(schedule):

@@ -174,7 +174,6 @@ class Epochs:
                 self._forward_to_all = True
 
     def _offline_bits(self) -> int:
-        """The members that are offline, as bits by rank."""
         inputs = (self._states.version, self._roll_call.ranks)
         if self._cached_for != inputs:
             self._cached_for, self._cached_offline_bits = inputs, self._roll_call.ranks.bits(self._states.offline)

@@ -230,10 +230,11 @@ class FailureDetector:
         return self._suspect_once(Suspicion(key, MemberState.DEAD), now) if is_down else []
 
     def announce_restart(self) -> list[Message]:
-        """Tell the observers that this daemon goes down while its host stays up. They cannot dial a host behind NAT."""
+        """Announce that this daemon goes down while its host stays up, which others cannot test if it is behind NAT.
+        A peer also tells the clients that it keeps up to date, because they monitor it like its observers do."""
         payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
-        all_observers = self._recipients.for_heartbeats(is_quiet=False)
-        return self._recipients.send_all([*all_observers, *self._recipients.clients_for_answers()], payload)
+        observers, clients = self._recipients.for_heartbeats(is_quiet=False), self._recipients.clients_for_answers()
+        return self._recipients.send_all([*observers, *clients], payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
         return [] if suspicion in self._suspicions.own else self._suspect(suspicion, now)

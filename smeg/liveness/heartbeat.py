@@ -20,7 +20,7 @@ class HeartbeatMessage(Struct, frozen=True):
     """A heartbeat: 24 bytes on the wire, after the byte with its `PayloadKind`."""
 
     epoch: int
-    """The sender's current round of the mesh-wide roll call (`roll_call.py`)."""
+    """The sender's current round of the roll call, a periodic liveness check that every member has to answer."""
     root: bytes
     """The digest of the sender's replica of the membership documents."""
     states: int

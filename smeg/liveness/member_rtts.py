@@ -28,7 +28,6 @@ class MemberRtts:
         self._needs_report = False
 
     def record(self, curve: bytes, rtt: RoundTrip) -> None:
-        """Replace the last measurement of a connection."""
         coarse = RoundTrip(_rounded_up(rtt.smoothed), _rounded_up(rtt.variation))
         self._needs_report |= self._rtts.get(curve) != coarse
         self._rtts[curve] = coarse

@@ -132,7 +132,6 @@ class RollCall:
             self._checked_epoch = self.epoch
 
     def answered_after(self, key: NodeKey, epoch: int) -> bool:
-        """Whether a member has answered an epoch after this one."""
         rank = self.ranks.rank(key)
         answers = (each.answered for number, each in self._epochs.items() if number > epoch)
         return rank is not None and any(bits >> rank & 1 for bits in answers)

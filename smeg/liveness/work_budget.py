@@ -24,7 +24,9 @@ class Cost(IntEnum):
     HISTORY = 20
     """Sending a member the answers to all remembered rounds of the roll call, the mesh-wide liveness check."""
     REPAIR = 40
+    """An anti-entropy exchange with a member whose digest of the documents or of the failures differs."""
     HOST_PROBE = 50
+    """An ICMP ping through the tunnel to a member's host. A `PING` is a gossip message to its daemon."""
 
 
 class WorkBudget:

@@ -209,8 +209,7 @@ class AnnexWriter:
                 if self.body(label) != body:
                     # A trial signature with the longest counter checks the label and the size.
                     seal_annex(self._mesh, self._record.certified.node, label, MAX_COUNTER, body, self._identity)
+                wanted[label] = body
             except LocalError as error:
                 self.problems.append(error.problem)
-            else:
-                wanted[label] = body
         return wanted

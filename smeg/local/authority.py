@@ -7,7 +7,6 @@ with the root key, if it has that. A `seed` is an Ed25519 secret key, and `wall`
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Collection, Iterable
 from ipaddress import IPv4Network, IPv6Network
 
@@ -58,8 +57,9 @@ def create_mesh(
     wall: int,
     routed: Collection[IPv4Network] = (),
 ) -> StoredMesh:
-    """Create a mesh with this node as its first member and admin. The mesh's IPv4 network is derived from its id, which
-    is chosen to avoid the `routed` networks if possible. Raises `LocalError`: `bad-name`, `clock-wrong`."""
+    """Create a mesh with this node as its first member and admin. `identity`, `curve` and `wireguard` are the node's
+    secret keys for signing, for gossip connections (ZeroMQ CURVE) and for tunnels. The mesh's IPv4 network is derived
+    from its id, which avoids the `routed` networks if possible. Raises `LocalError`: `bad-name`, `clock-wrong`."""
     if not MESH_NAME.match(name):
         message = f"{name!r} cannot be the name of a mesh{did_you_mean(name)}"
         raise LocalError("bad-name", message, f"a name is {LABEL_RULE}")
@@ -144,13 +144,11 @@ class Authority:
         seeds = [seed for seed in (self._stored.admin_seed, self._identity) if seed is not None]
         on_disk = map(self._verifier.read, self._stored.admission)
         documents: Iterable[object] = on_disk if self._admins is None else self._admins
-        certificates = [each for each in documents if isinstance(each, AdminCertificate)]
+        # The last certificate of a key is its newest, and is valid for longest.
+        newest = {each.key: each for each in documents if isinstance(each, AdminCertificate)}
         for seed in seeds:
-            key = node_key(seed)
-            # The newest certificate is valid for longest.
-            for certificate in reversed(certificates):
-                if certificate.key == key:
-                    return certificate, seed
+            if (certificate := newest.get(node_key(seed))) is not None:
+                return certificate, seed
         return None
 
     def require_root(self) -> None:
@@ -207,8 +205,8 @@ def _bootstrap_addresses(texts: Collection[str], contacts: tuple[Contact, ...]) 
     if not texts and not any(contact.endpoints for contact in contacts):
         message = "this node does not know an address where others can reach it"
         raise LocalError("no-endpoint", message, "set publicEndpoint in the configuration")
-    ports = Counter(contact.endpoints[0].port for contact in contacts if contact.endpoints)
-    default_port = max(ports, key=ports.__getitem__, default=DEFAULT_GOSSIP_PORT)
+    ports = [contact.endpoints[0].port for contact in contacts if contact.endpoints]
+    default_port = max(ports, key=ports.count, default=DEFAULT_GOSSIP_PORT)
     try:
         addresses = [public_endpoint(text) for text in texts]
     except ValueError as error:

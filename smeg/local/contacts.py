@@ -1,5 +1,5 @@
 """Maintains and queries the bootstrap peers (`Contact`) through which a node finds the mesh when it knows no other
-member: after it has joined, or when its database is lost.
+member: after it has joined, or when its database is lost. A contact is identified by its gossip key (ZeroMQ CURVE).
 
 `StoredContacts` keeps them on disk. If this node joined by a short invitation code, `Contact.found` is the endpoint at
 which the code was redeemed. `Introduction` sends the contacts this node's certificates and record, and requests all

@@ -87,7 +87,7 @@ class Mesh(Scheduled):
     def begin(self, now: float) -> list[Message]:
         if self._token is None or not self._token.contacts:
             return []
-        # Connect while the WireGuard interface is still being set up.
+        # Connect while the WireGuard interface is still being set up. A contact is dialled by its ZeroMQ CURVE key.
         first = self._token.contacts[0]
         return [m.Dial(self._context.mesh, first.curve, first.dial_endpoints)]
 

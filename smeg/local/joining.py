@@ -58,6 +58,7 @@ class JoinKeys(Struct, frozen=True):
     node: NodeKey
     wireguard: Secret
     curve: Secret
+    """The key for gossip connections (ZeroMQ CURVE). A contact is identified by the public half of its own such key."""
 
 
 class JoinResult(Struct, frozen=True):

@@ -10,8 +10,10 @@ class State(Enum):
     """The values appear in error messages."""
 
     WAITING = "waiting for the device"
+    """The mesh's WireGuard interface is being set up."""
     JOINING = "joining"
     SAVING = "saving"
+    """The mesh's keys, this node's certificates and its first signed record are being written to disk."""
     SYNCING = "waiting for the others' records"
     ACTIVE = "active"
     LEAVING = "leaving"

@@ -37,11 +37,8 @@ def documents_mentioning(node: NodeKey, documents: Iterable[bytes]) -> tuple[byt
 def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> PersistedState:
     """Extract the state of `node`. Raises `RemoteError` if the stored certificate chain is invalid."""
     certified = verify_admission(stored.id, stored.admission, verifier)
-    own = [
-        parsed
-        for parsed in map(verifier.read, stored.documents)
-        if isinstance(parsed, Record | Remove | Annex) and parsed.node == node
-    ]
+    documents = map(verifier.read, stored.documents)
+    own = [parsed for parsed in documents if isinstance(parsed, Record | Remove | Annex) and parsed.node == node]
     records = [parsed for parsed in own if isinstance(parsed, Record)]
     annexes = tuple(parsed for parsed in own if isinstance(parsed, Annex))
     newest = max(records, key=lambda record: record.order, default=None)

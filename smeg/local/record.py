@@ -184,6 +184,7 @@ class OwnRecordWriter:
             self.wanted = replace(self.wanted, tally=tally)
 
     def set_presence_report(self, report: bytes) -> None:
+        """Set the packed list of when this node last saw other members, from which long-absent ones are expired."""
         self.wanted = replace(self.wanted, presence_report=report)
 
     def set_profile(self, profile: NodeProfile) -> None:

@@ -75,7 +75,7 @@ class SettingSigner:
         return self._sign(state.name, number, value(number), _causal_context(state, seen), trial_begins)
 
     def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
-        """Sign the only version of a setting that belongs to a new token, and is garbage-collected with it."""
+        """Sign the only version of a setting for a new invitation token. Both are garbage-collected together."""
         admin, secret = self._authority.admin()
         mesh, by, at = self._mesh, admin.document, self.time()
         signed = seal_setting(mesh, name, 1, value, by, secret, at=at, causal_context=CausalContext(), token=token)

@@ -10,6 +10,7 @@ single point of failure. A peer counts its own countersignatures immediately, so
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from hmac import compare_digest
 
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
@@ -48,8 +49,8 @@ class MembershipEnded(RemoteError):
 
 
 class Admission:
-    """Answers joining nodes. It is built with this node's secret keys, while the methods take the joining node's public
-    `curve` key. The owner keeps `clock_error`, `credential` and `tokens_since` current. `wall` returns Unix time."""
+    """Answers joining nodes. The constructor takes this node's secret CURVE key (ZeroMQ's transport key), the methods
+    the joiner's public one. The owner updates `clock_error`, `credential` and `tokens_since`. `wall` is Unix time."""
 
     def __init__(self, store: DocumentStore, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
         self._chain = store.chain
@@ -87,14 +88,12 @@ class Admission:
         - its documents from an earlier membership, because its counter has to continue above theirs. These include its
           newest annex, a signed document that a node publishes beside its record.
         """
-        rules: dict[bytes, None] = {}
-        for document in self._replica.admin_documents.values():
-            if isinstance(document, SettingPart) and document.setting == SETTING:
-                rules.update(dict.fromkeys(self._chain.with_issuers(document)))
+        parts = (each for each in self._replica.admin_documents.values() if isinstance(each, SettingPart))
+        rules = (raw for part in parts if part.setting == SETTING for raw in self._chain.with_issuers(part))
         record_and_removals = self._replica.statements(certified.node)
         earlier = (*record_and_removals, *self._replica.sorted_annexes(certified.node)[-1:])
         certificates = self._chain.ancestry([certified.credential])
-        return chunks(PayloadKind.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
+        return chunks(PayloadKind.ADMITTED, [*dict.fromkeys(rules), *(each.raw for each in earlier), *certificates])
 
     def show_credential(self, request: list[bytes], curve: bytes) -> Iterator[bytes]:
         """Respond to a `CREDENTIAL_REQUEST` with this node's certificate chain. Raises `RemoteError`.
@@ -164,7 +163,8 @@ class Admission:
     def _check_keys(self, certificate: NodeCertificate, proof: bytes, curve: bytes) -> None:
         if certificate.curve != curve:
             raise RemoteError("key-mismatch", "the certificate names another CURVE key than this connection uses")
-        if proof != possession_proof(self._own_curve_secret, certificate.wireguard, certificate.document.raw):
+        expected_proof = possession_proof(self._own_curve_secret, certificate.wireguard, certificate.document.raw)
+        if not compare_digest(proof, expected_proof):
             raise RemoteError("no-possession", "the holder of the WireGuard key did not sign this request")
         if certificate.proof and not certificate.proven:
             raise RemoteError("no-possession", "the certificate does not prove that its holder has both of its keys")

@@ -68,12 +68,9 @@ def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Chan
 
 def _highest_earlier_serial(context: MeshContext, key: NodeKey) -> int:
     """The highest serial in the appointments and removals of this key; 0 if there are none."""
-    highest = 0
-    for change in context.directory.documents(AdminChange):
-        certificate = context.verifier.read(change.admin)
-        if isinstance(certificate, AdminCertificate) and certificate.key == key:
-            highest = max(highest, change.serial)
-    return highest
+    changes = ((each.serial, context.verifier.read(each.admin)) for each in context.directory.documents(AdminChange))
+    serials = (serial for serial, admin in changes if isinstance(admin, AdminCertificate) and admin.key == key)
+    return max(serials, default=0)
 
 
 def renew_admins(context: MeshContext) -> None:

@@ -205,14 +205,16 @@ class CertificateRenewer(Behaviour):
         return has_room
 
     def _sign(self, member: Member, grant: Grant) -> NodeCertificate:
-        """Sign a certificate that supersedes the member's current and pending ones, with any requested new key."""
+        """Sign a certificate that supersedes the member's current and pending ones, with any requested new WireGuard
+        key. The node key and the CURVE key (ZeroMQ's transport key) stay the same."""
         admin, secret = self._authority.admin()
         certified, wall = member.certified, self._context.wall()
-        current = self._current_certificate(member)
+        current = self._parse(certified.raw_certificate)
         # The latest renewal wins, so the new date has to be later even within one second.
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
         renewal = Renewal(at=max(wall, last_renewed + 1))
         if certified.joined_with is not None and certified.countersigner is not None:
+            # Evictions and token use counts still need the invitation, and the peer that admitted the node (`host`).
             renewal = replace(renewal, invite=certified.joined_with, host=certified.countersigner)
         wireguard, proof, former = certified.wireguard, current.proof, certified.former
         if (request := self._key_request(member)) is not None:
@@ -222,10 +224,6 @@ class CertificateRenewer(Behaviour):
         keys, renewal = (certified.node, wireguard, certified.curve), replace(renewal, former=former)
         document = new_node(admin.document, secret, *keys, certified.serial, grant, proof=proof, renewal=renewal)
         return self._parse(document.raw)
-
-    def _current_certificate(self, member: Member) -> NodeCertificate:
-        node_certificate, *_countersignature = member.certified.raw_certificates
-        return self._parse(node_certificate)
 
     def _parse(self, raw: bytes) -> NodeCertificate:
         certificate = self._context.verifier.read(raw)
@@ -239,7 +237,7 @@ class CertificateRenewer(Behaviour):
             # Adopting the certificate would have ended the request.
             return True
         # Compare dates, not permissions: the member may have adopted another certificate that is not known here yet.
-        if renewed_at(self._current_certificate(member)) >= renewed_at(certificate):
+        if renewed_at(self._parse(member.certified.raw_certificate)) >= renewed_at(certificate):
             return False
         return _changes_permissions(certificate, member) or self._directory.is_up(member.key)
 
@@ -258,7 +256,8 @@ class CertificateRenewer(Behaviour):
                 self._try_add(self._sign(member, replace(grant, expires=min(grant.expires, admin_expires))))
 
     def _renew_expiring(self, admin_expires: int) -> None:
-        """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex."""
+        """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex. A member
+        is time-limited if an admin gave it a short term on purpose, so that its membership ends with that term."""
         wall = self._context.wall()
         until = min(wall + CERTIFICATE_LIFETIME, admin_expires)
         halfway = (wall + until) / 2

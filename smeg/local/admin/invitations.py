@@ -47,7 +47,8 @@ STARTUP_GRACE = 600.0
 
 @handles(commands.INVITE)
 def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[NewToken]:
-    own = Contact(x25519_public(context.keys.curve), context.publisher.record.gossip)
+    gossip_key = x25519_public(context.keys.curve)
+    own = Contact(gossip_key, context.publisher.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.live_contacts(MAX_CONTACTS - 1)))
     _admin_certificate, raw_invitation = documents
     invitation = context.verifier.read(raw_invitation)
@@ -74,21 +75,20 @@ def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> li
 def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]) -> list[TokenRow]:
     directory = context.directory
     users, uses, cancelled = _current_users(directory), directory.use_counts(), _cancelled(directory)
-    rows: list[TokenRow] = []
-    for key, invitation in invites.items():
-        rows.append(
-            {
-                "id": _token_id(key),
-                "state": "cancelled" if key in cancelled else _token_state(context, invitation, uses[key]),
-                "made": invitation.serial,
-                "expires": invitation.deadline,
-                "uses": invitation.uses,
-                "used": uses[key],
-                "used_by": sorted(each.record.name for each in users.get(key, ()) if not directory.is_hidden(each.key)),
-                "ephemeral": invitation.grant.ephemeral,
-                **grant_as_json(invitation.grant),
-            }
-        )
+    rows: list[TokenRow] = [
+        {
+            "id": _token_id(key),
+            "state": "cancelled" if key in cancelled else _token_state(context, invitation, uses[key]),
+            "made": invitation.serial,
+            "expires": invitation.deadline,
+            "uses": invitation.uses,
+            "used": uses[key],
+            "used_by": sorted(each.record.name for each in users.get(key, ()) if not directory.is_hidden(each.key)),
+            "ephemeral": invitation.grant.ephemeral,
+            **grant_as_json(invitation.grant),
+        }
+        for key, invitation in invites.items()
+    ]
     return sorted(rows, key=lambda row: (row["made"], row["id"]))
 
 

@@ -7,7 +7,7 @@ at once, so that only the latecomers stay in quarantine. Of several admins, the 
 
 from __future__ import annotations
 
-from collections import defaultdict
+from itertools import groupby
 
 from smeg import messages as m
 from smeg.core import Message
@@ -74,11 +74,8 @@ class MemberConfirmer(Behaviour):
         return [TOKEN_USES_EXCEEDED.problem(message, mesh=mesh, node=node_id(members[0].key)[:12])]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:
-        parts: defaultdict[int, set[NodeKey]] = defaultdict(set)
-        for node in nodes:
-            parts[confirmation_part(node)].add(node)
-        for part, nodes_of_part in sorted(parts.items()):
-            if documents := self._sign_list(part, nodes_of_part):
+        for part, nodes_of_part in groupby(sorted(nodes, key=confirmation_part), key=confirmation_part):
+            if documents := self._sign_list(part, set(nodes_of_part)):
                 self._context.committer.commit(Change(documents=documents))
 
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Sequence
-from itertools import islice
 
 from smeg.commands.values import ProblemRow, problem_row
 from smeg.documents.keys import NodeKey
@@ -30,7 +29,7 @@ def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Membe
         return []
     references = _StaleReferences(directory, removed)
     found = (*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records())
-    return list(map(problem_row, islice(found, MAX_WARNINGS)))
+    return list(map(problem_row, found[:MAX_WARNINGS]))
 
 
 class _StaleReferences:

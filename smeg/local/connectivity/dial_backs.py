@@ -16,7 +16,6 @@ tunnel of the same scope (private network or internet).
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection
 from enum import Enum
 from ipaddress import ip_address
@@ -92,8 +91,7 @@ def majority_outcome(results: Collection[m.DialBackResult]) -> Outcome | None:
         return None
     if 2 * len(failures) < len(counted):
         return Outcome.DIALLABLE
-    ((most_common, _),) = Counter(failures).most_common(1)
-    return most_common
+    return max(failures, key=failures.count)
 
 
 class Round:

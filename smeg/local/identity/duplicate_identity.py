@@ -3,7 +3,7 @@
 Nothing on this host tells a clone from a machine that has moved. So a duplicate has to respond to a fresh challenge:
 
 1. After a change, a daemon sends a challenge to a few members, its *reflectors* (`reflectors.py`).
-2. A reflector statelessly mirrors the challenge to every connection that is authenticated with the sender's key.
+2. A reflector statelessly mirrors the challenge to every connection with the sender's gossip key (ZeroMQ CURVE).
 3. A duplicate responds by the same route with its uptime. No wall clock is read.
 4. The younger daemon pauses (`actors/node/duplicate_identity.py`). It keeps sending challenges, but responds to none.
    When it gets no more responses, it resumes with an uptime of zero.

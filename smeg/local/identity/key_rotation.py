@@ -1,4 +1,4 @@
-"""Rotates this node's WireGuard key, for `smeg-cli rotate-key`.
+"""Rotates this node's WireGuard key, for `smeg-cli rotate-key`. Its gossip key (ZeroMQ CURVE) stays the same.
 
 The node generates a key (`planned`) and gossips a certificate request in an annex, a signed document beside its record.
 An admin's daemon signs the certificate. When `own_certificate.py` finds it, the node saves it with both keys and

@@ -2,7 +2,7 @@
 admin gossips beside its node record (`smeg/local/admin/certificate_renewal.py`).
 
 The certificate is saved and published together with a new node record that refers to it. If it certifies a new
-WireGuard key (`StoredMesh.planned`), `key_rotation.py` takes over.
+WireGuard key (`StoredMesh.planned`), `key_rotation.py` takes over. The gossip key (ZeroMQ CURVE) stays the same.
 """
 
 from __future__ import annotations

@@ -63,11 +63,13 @@ class ReflectorChoice(Behaviour):
             self._reflectors = self._choose()
         contacts = tuple(self._reflectors)
         if direct := tuple(each for each in self._foreign_endpoints if each not in publisher.writer.wanted.gossip):
+            # A duplicate has this node's own CURVE key (ZeroMQ's transport key).
             contacts += (Contact(publisher.certified.curve, direct),)
         return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, publisher.record.counter)]
 
     def _choose(self) -> list[Contact]:
-        """Pick the reflectors. Peers come first, because a paused daemon can still dial them."""
+        """Pick the reflectors. Peers come first: the younger of two duplicates stops running its meshes, so it
+        has to dial its reflectors itself, and clients cannot be dialled."""
         members = self._context.directory.members
         monitored = (members[key] for key in self._monitored if key in members)
         eligible = [member for member in monitored if member.record.protocol >= Since.DUPLICATE_CHECK]

@@ -1,4 +1,5 @@
-"""Encodes the annex in which a node publishes when its state was last restored from a backup.
+"""Encodes when a node's state was last restored from a backup. The node publishes this time in an annex, a signed
+document that it gossips under a label.
 
 If two machines have copies of one state, the one that was restored later wins, and the other one stops.
 """
