@@ -32,6 +32,7 @@ def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> It
 
 
 def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
+    """Packets that this host forwards. A *gateway LAN* is one that the host's owner has made it the router of."""
     forwarding = ForwardingPlan(layout, is_filtered=True)
     gateway_lans = {family: forwarding.gateway_lans(family) for family in (4, 6)}
     for (source, interface), expected in product(islice(_senders(layout), MAX_SENDERS), into_meshes):
@@ -91,13 +92,13 @@ def _interface_towards(address: Address, facts: HostFacts) -> str:
 
 
 def _should_enter_mesh(address: Address, is_gateway_lan: bool, goal: Goal, layout: Layout) -> bool:
-    """Whether such a packet would enter a mesh if there were no foreign rules."""
+    """Whether a packet from `address` would enter a mesh if there were no foreign rules."""
     if _is_in(address, layout.routed_subnets):
         # A subnet that is shared in one direction may only reply to members.
         if goal is Goal.SHARED_SUBNET:
             return _is_in(address, layout.initiating_subnets)
         return goal is Goal.MESH or is_gateway_lan
-    if _is_in(address, NOT_INTERNET):
+    if _is_in(address, NOT_INTERNET):  # Private and special-purpose addresses.
         return is_gateway_lan
     if address.version == 4:
         return is_gateway_lan and goal is not Goal.EXIT  # No public address uses an exit node.

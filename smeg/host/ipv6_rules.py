@@ -5,7 +5,7 @@ expected, and stays until the kernel's table is empty.
 
 | Priority | Packets | Action | Why |
 |---|---|---|---|
-| 21245 | from outside the meshes | go to the end | Traffic unrelated to the meshes is unaffected. |
+| 21245 | from a non-mesh address or public LAN of this host | go to the end | They are unrelated to the meshes. |
 | 21246 | from a mesh address of this node | `own_table` | Own packets may use a different bridge than forwarded ones. |
 | 21247 | unmarked | `OVERLAY_TABLE` | It has the mesh routes while they must not be in the main table. |
 | 21248 | all | main table, no default route | The host's routes come before those of the meshes. |
@@ -16,9 +16,6 @@ expected, and stays until the kernel's table is empty.
 
 WireGuard's own packets are marked, so a tunnel never carries itself. These rules have a known limit: Linux 7.3 was seen
 to ignore "no default route" in the lookups of a strict `rp_filter`, which can then drop replies from an exit node.
-
-If a packet has a source address of this host outside the meshes, or if the host forwards it for a network with public
-addresses, a `goto` skips all of these rules.
 """
 
 from __future__ import annotations

@@ -36,7 +36,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @property
     def exit_families(self) -> tuple[int, ...]:
-        """The IP versions whose internet traffic is routed to an exit node. `acceptDefaults` covers only IPv6."""
+        """The IP versions that are routed to an exit node. The configuration key `acceptDefaults` covers only IPv6."""
         if not self.has_kill_switch:
             return ()
         return (4, 6) if self.settings.exit.use else (6,)
@@ -183,7 +183,8 @@ class Layout(Struct, frozen=True, dict=True):
         return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The elements of the nftables address sets, by set name. `foreign_devices` use this host as their backup."""
+        """The elements of the nftables address sets, by set name. `foreign_devices` send their internet traffic through
+        another peer, and can fail over to this host."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {

@@ -10,6 +10,8 @@ from __future__ import annotations
 from smeg.host.layout import Layout
 from smeg.host.nft_text import MESHES, Chains, only
 
+_BEFORE_DSTNAT, _AFTER_DSTNAT = -105, -90  # Foreign NAT chains have the hook priority `dstnat`, which is -100.
+
 
 def mapped_subnet_chains(layout: Layout) -> Chains:
     networks = dict(sorted((mapped, share.network) for _, share, mapped in layout.mapped_subnets()))
@@ -22,7 +24,9 @@ def mapped_subnet_chains(layout: Layout) -> Chains:
     if pairs and not layout.facts.can_rewrite_packets:
         # Fall back to plain DNAT. Published container ports still work at this host's mapped address, which is local.
         rewriting, translating = [], [f"dnat ip prefix to ip daddr map {{ {pairs} }}"]
-    for name, priority, rules in (("rewriting_ranges", -105, rewriting), ("ranges", -90, translating)):
-        senders = (f"iifname {MESHES}", f"{only(4)} iifname @inside")
+    # The nftables set `@inside` has the interfaces of the LANs whose gateway is this host.
+    senders = (f"iifname {MESHES}", f"{only(4)} iifname @inside")
+    steps = (("rewriting_ranges", _BEFORE_DSTNAT, rewriting), ("ranges", _AFTER_DSTNAT, translating))
+    for name, priority, rules in steps:
         yield name, f"nat hook prerouting priority {priority}", [f"{each} {rule}" for each in senders for rule in rules]
         yield f"own_{name}", f"nat hook output priority {priority}", rules

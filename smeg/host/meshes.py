@@ -217,10 +217,9 @@ def _with_device_networks(mesh: MeshOnHost, devices: Collection[Device], routing
     if not devices:
         return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
     has_legacy_config = any(device.details is None for device in devices)  # From `export --static`.
-    if has_legacy_config or mesh.address is None:
-        mesh = replace(mesh, device_network=ipv4.exported_device_network(mesh.id))
-    else:
-        mesh = replace(mesh, device_network=ipv4.last_quarter(mesh.address.network))
+    address = None if has_legacy_config else mesh.address
+    network = ipv4.exported_device_network(mesh.id) if address is None else ipv4.last_quarter(address.network)
+    mesh = replace(mesh, device_network=network)
     if routing is None:
         return mesh
     routed_devices = map(ipv4.unmapped, sorted(routing.device_ipv4.values()))

@@ -115,7 +115,8 @@ class Outcome(Struct, frozen=True, dict=True):
 
     def _table_problems(self) -> Iterator[Problem]:
         layout, error = self.layout, self.applied.table_error
-        if error and self.plan.packet_path is not None:
+        needs_main_table = self.plan.packet_path is not None  # Only that table keeps the LAN off the mesh addresses.
+        if error and needs_main_table:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield kinds.MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.own_subnets or layout.device_networks):
@@ -155,6 +156,7 @@ class Outcome(Struct, frozen=True, dict=True):
 
     @cached_property
     def denied_to_exit_users(self) -> m.DnsDeniedNetworks:
+        """Where users may not query DNS. The `ANY_DNS_SERVER` addresses are no hosts, but aliases of this exit node."""
         layout = self.layout
         dns_aliases = (ip_network(str(each)) for each in ANY_DNS_SERVER)
         local = (*layout.denied_to_exit_users, *layout.exit_exempt)  # The private and the directly reached networks.
@@ -176,13 +178,12 @@ class Outcome(Struct, frozen=True, dict=True):
         nat_problem = _nat_problem(error) if error else None
         ipv6_problem = self._any_forwarding_problem(mesh, 6)
         ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._any_forwarding_problem(mesh, 4)
-        for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets that this node originates.
-            needs_table = network in layout.own_subnets
-            yield network, nat_problem if needs_table and error else ipv6_problem
+        for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets that this node advertises.
+            yield network, nat_problem if error and network in layout.own_subnets else ipv6_problem
         published = {share.network for share in mesh.shares}
         for share in layout.settings.shared.ipv4:
             if ipv4_problem is not None or share.network in published:
-                yield mapped(share.network), ipv4_problem
+                yield mapped(share.network), ipv4_problem  # Offers name IPv4 subnets as IPv4-mapped prefixes.
         if layout.is_exit:
             problem = ipv4_problem or self._exit_offer_problem(mesh)
             if problem is not None or (mesh.address is not None and mesh.answers_dns):

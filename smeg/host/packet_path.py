@@ -4,7 +4,7 @@
 |---|---|---|
 | 1. guard | `_guard_addresses`: outsiders do not reach the mesh addresses. | |
 | 2. remember | `_remember_requests`: replies will leave by the request's interface. | |
-| 3. translate | `mapped_subnets.py`; the `_redirect_` functions for DNS | the same, after step 4 |
+| 3. translate | 1:1 NAT from *mapped subnets* to shared ones; `_redirect_*` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: what may be forwarded. Then `rules_filter.py`: each mesh's access rules. | the same |
@@ -18,7 +18,8 @@
 | `@shared`; `@offered` | other members' subnets; the subnets for which this host is the subnet router |
 | `@invited`; `@translated` | those of `@offered` that may initiate connections; those reached with source NAT |
 | `@opened`; `@inside` | interfaces on which only smegmesh enabled forwarding; LANs whose gateway is this host |
-| `@devices`; `@exit_devices`; `@foreign_devices` | phones and the like; those with `--exit`; those served as backup |
+| `@devices`; `@exit_devices` | phones and the like; those that send their internet traffic through this host |
+| `@foreign_devices` | the `@exit_devices` that belong to another peer, and can fail over to this host |
 | `@not_internet`; `@closed_to_users` | special-purpose networks; those that this exit node's users may not reach |
 | `@direct_dns`; `@public_links` | DNS servers that bypass the exit node; connected public networks, which do not |
 | `@both_ways`; `@containers` | the subnets that this host shares in both directions; the bridges of containers |
@@ -279,7 +280,7 @@ def _filter(layout: Layout) -> Chains:
     yield "passing", "filter hook forward priority filter - 10", rules
     rules = [
         f"{_REPLY} accept",
-        'ct status dnat accept comment "ranges, and published ports"',
+        'ct status dnat accept comment "ranges, and published ports"',  # A range is a mapped subnet.
         *(rule for mesh in layout.meshes for rule in _reject_forbidden(mesh, layout)),
         "daddr @offered accept",
         # The kernel does not translate an invalid packet, so it would leave with the sender's own address.
@@ -329,7 +330,7 @@ def _translate_sources(layout: Layout) -> Chains:
     """Apply source NAT, because a member accepts only the addresses that it knows to be behind this host."""
     rules = [
         f"{_TO_MESH} meta mark != {_DIRECT} ct mark set {_EXIT}",
-        # A device's packets may reach an exit node through its backup peer. The exit node expects them from there.
+        # A device's packets may reach an exit node through the peer it fails over to. They are expected from there.
         *(() if layout.is_exit else map(_skip_device_nat, layout.meshes)),
         f"{_TO_MESH} meta mark {_EXIT} masquerade",
     ]

@@ -8,12 +8,12 @@
 | 21244 | `_device_rules` | on a host with devices (phones) and several meshes |
 | 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
-`UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. WireGuard's own packets have `DIRECT_MARK`, and skip
-it. `mark=0` selects packets without any mark, and `unmarked=True` all without `DIRECT_MARK`. `layout.facts` is a
-snapshot of the kernel's network state.
+`UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. `OVERLAY_TABLE` holds the IPv6 routes into the
+meshes while they must not be in the main table. `layout.facts` is a snapshot of the kernel's network state.
 
-While the exit node is gone, the default route leads to the interface `smeg_dead_end`. An "unreachable" route would also
-cut off incoming ssh sessions, because the kernel looks for a route before nftables can mark a packet as a reply.
+WireGuard's own packets have `DIRECT_MARK`, and skip `UNMARKED_TABLE`. nftables (`packet_path.py`) sets `EXIT_MARK` on
+packets that have to use the exit node, and `SHARED_MARK` on those that may go to shared subnets whatever their source.
+`mark=0` selects packets without any mark, and `unmarked=True` all without `DIRECT_MARK`.
 """
 
 from __future__ import annotations
@@ -117,8 +117,8 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
 
 def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
     """Route a device's packets by the table of this host's own address in that mesh (`own_table`). Other meshes accept
-    them only over those bridges, even if this host is a member there (`smeg/routing/core.py`). Packets that arrive
-    through the device's other peer (`standby`) have already chosen this host as their bridge."""
+    them only over those bridges, even if this host is a member there (`smeg/routing/core.py`). A `standby` device is
+    connected to another peer now, which has already chosen this host as the bridge."""
     for mesh in layout.meshes:
         index = layout.facts.mesh_indexes.get(mesh.interface)
         if index and len(layout.meshes) > 1:

@@ -44,6 +44,7 @@ REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 DryRunTables = Callable[[str], DryRunRulesTable]
 """Returns the in-memory table of an interface."""
+_DENY_ALL = None  # As the filter in `FilterWanted`, while the rules are unknown.
 
 
 class _Enforcement(NamedTuple):
@@ -79,7 +80,7 @@ class _CompiledAccess(Struct):
 class _Mesh(Struct):
     id: str
     access: _CompiledAccess
-    facts: MeshFacts  # The members, annexes and settings that follow from the mesh's documents.
+    facts: MeshFacts  # The mesh's current members, annexes and settings.
     started: bool = False
     has_facts: bool = False
     interface: str | None = None
@@ -111,7 +112,7 @@ class _Mesh(Struct):
 
     @property
     def rules(self) -> SignedRules:
-        """The rules to enforce. Lost rules count as empty, which denies everything."""
+        """The rules to enforce. `text` is None if the mesh has none. Lost rules are empty, which denies everything."""
         settings = self.facts.settings
         return SignedRules("") if settings.are_rules_lost else rules_of(settings.rules.setting)
 
@@ -176,7 +177,7 @@ class Rules(Scheduled):
         if not is_new or (mesh.knows_rules and mesh.rules.text is None):
             return []
         if self._dry_run is None:
-            return [m.FilterWanted(mesh.id, interface, None, former_interface=mesh.former_interface)]
+            return [m.FilterWanted(mesh.id, interface, _DENY_ALL, former_interface=former_interface)]
         self._dry_run(interface).block_if_missing()
         return []
 
@@ -188,7 +189,7 @@ class Rules(Scheduled):
             access.update(mesh.id, mesh.facts, signed, self._own)
             if settings.rules.setting is not None and not settings.are_rules_lost:
                 version = settings.rules.setting.version
-        allowed = access.targets if has_rules else None  # None allows everything.
+        allowed = access.targets if has_rules else None  # A mesh without rules allows everything.
         ended = self._stopwatch()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
         if self._dry_run is not None:

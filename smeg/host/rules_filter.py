@@ -4,7 +4,8 @@ Every packet of a connection is tested, in both directions, by the addresses and
 began (`ct original`). So open connections end once they are no longer allowed. Other tables may still reject them.
 
 The rules apply to the mesh's addresses on any input interface: the mesh's own, the one kept during a key rotation,
-another mesh's, or that of a subnet shared in both directions.
+another mesh's, or that of a subnet shared in both directions. Packets with `EXIT_MARK` go to an exit node. Those with
+`DIRECT_MARK` stay outside the meshes: WireGuard's own, and replies to outside hosts.
 
 The destination selects a chain `toN`. From there a search tree of chains `fromportsN` leads to a chain `fromN`, which
 looks the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored
@@ -60,8 +61,8 @@ def closed_filter(interfaces: Iterable[str]) -> Filter:
 
 
 def pausing_filter(interfaces: Iterable[str]) -> Filter:
-    """Drops the packets of open TCP connections, without conntrack. Loading a table enables conntrack before the
-    table's rules apply, and a packet in that gap would slip past `_recover_direction`."""
+    """Drops TCP packets without SYN or RST (`MIDSTREAM`), and uses no conntrack. Loading a table enables conntrack
+    before the table's rules apply, and a packet in that gap would slip past `_recover_direction`."""
     rules = [f"oifname {_names(interfaces)} {MIDSTREAM} drop"]
     return Filter(_filter_chain("pausing_own", "output", rules) + _filter_chain("pausing_behind", "forward", rules))
 
@@ -96,20 +97,15 @@ def rules_filter(
     senders: Senders = _NO_SENDERS,
 ) -> Filter:
     """The table that allows each of `targets` (a destination with its permitted sources). The last is the internet.
-    `senders` limit what this host and its devices may send to members that cannot tell them apart."""
+    `senders` limit what this host and its devices may send over IPv4, where NAT gives them the same address."""
     ifnames = _names([interface, former_interface])
     by_source = _ChainBuilder("from", "ct original {family} saddr", "ct original proto-dst")
-    chains = [chain(f"to{at}", [*by_source.allowing(each), "goto refused"]) for at, each in enumerate(targets)]
+    target_chains = [by_source.entry_chain(f"to{at}", target) for at, target in enumerate(targets)]
+    by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
+    sender_chains = _sender_chains(senders, by_destination)
     own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
     internet = f"to{len(targets) - 1}"
     subnets = [network for target in targets if not target.is_self for network in target.networks]
-
-    by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
-    sender_chains = {f"phone{at}": each for at, each in enumerate(senders.devices)}
-    if senders.own:
-        sender_chains["peer"] = senders.own
-    chains += [chain(name, [*by_destination.allowing(each), "goto refused"]) for name, each in sender_chains.items()]
-    from_this_host = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.filtered)]
 
     # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
     to_this_host = [
@@ -121,7 +117,7 @@ def rules_filter(
     ]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
     not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
-    from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in from_this_host]
+    from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in _as_this_host(senders)]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
         _recover_direction(ifnames, subnets),
@@ -129,15 +125,26 @@ def rules_filter(
         chain("probes", _PROBES),
         *by_source.chains,
         *by_destination.chains,
-        *chains,
+        *target_chains,
+        *sender_chains,
         chain("towards", ["ct state vmap { invalid : drop, related : accept }", *_dispatch(ifnames, targets)]),
         chain("this_host", to_this_host),
         _filter_chain("arriving", "input", _input_rules(ifnames, to_this_mesh, targets, subnets, own_chain)),
-        _filter_chain("answering", "output", _output_rules(ifnames, to_this_mesh, from_this_host)),
+        _filter_chain("answering", "output", _output_rules(ifnames, to_this_mesh, senders)),
         _filter_chain("passing", "forward", [*_forward_rules(ifnames, to_this_mesh, senders, internet), *from_lans]),
     ]
     # The daemon keeps a copy with `flags owner`, which other processes cannot flush.
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
+
+
+def _sender_chains(senders: Senders, builder: _ChainBuilder) -> list[str]:
+    devices = [builder.entry_chain(f"phone{at}", device) for at, device in enumerate(senders.devices)]
+    return [*devices, builder.entry_chain("peer", senders.own)] if senders.own else devices
+
+
+def _as_this_host(senders: Senders) -> list[str]:
+    """Applies this host's limits at the `filtered` destinations, which could mistake it for one of its devices."""
+    return [f"{family} daddr {networks} goto peer" for family, networks in _sets(senders.filtered)]
 
 
 def _input_rules(
@@ -169,7 +176,7 @@ def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, 
     yield f"oifname {ifnames} {_REPLY} iifname != {MESHES} goto {internet}"
 
 
-def _output_rules(ifnames: str, to_this_mesh: Iterable[str], from_this_host: Iterable[str]) -> list[str]:
+def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -> list[str]:
     """The rules for this host's own packets: replies to members, and the connections that it opens."""
     return [
         f"oifname != {MESHES} accept",
@@ -178,7 +185,7 @@ def _output_rules(ifnames: str, to_this_mesh: Iterable[str], from_this_host: Ite
         _UNTRACKED,
         *(f"oifname != {ifnames} {_REPLY} {each} goto this_host" for each in to_this_mesh),
         f"oifname != {ifnames} accept",
-        *(f"{_REQUEST} ct state != related {each}" for each in from_this_host),
+        *(f"{_REQUEST} ct state != related {each}" for each in _as_this_host(senders)),
         f"{_REQUEST} accept",
         "goto this_host",
     ]
@@ -220,15 +227,15 @@ class _ChainBuilder:
         self.sets: dict[str, frozenset[str]] = {}
         self._names: dict[Sources, str] = {}
 
-    def allowing(self, target: Target) -> Iterator[str]:
-        if target.everything:
-            yield self._jump(target.everything)
+    def entry_chain(self, name: str, target: Target) -> str:
+        rules = [self._jump(target.everything)] if target.everything else []
         if ICMP in target.services:
-            yield f"meta l4proto {{ icmp, icmpv6 }} {self._jump(target.services[ICMP])}"
+            rules.append(f"meta l4proto {{ icmp, icmpv6 }} {self._jump(target.services[ICMP])}")
         for protocol in ("tcp", "udp"):
             services = [(each, sources) for each, sources in target.services.items() if each.protocol == protocol]
             if services:
-                yield self._search_tree(services)
+                rules.append(self._search_tree(services))
+        return chain(name, [*rules, "goto refused"])
 
     def _search_tree(self, services: Sequence[tuple[Service, Sources]]) -> str:
         """The rule at the root of a search tree for sorted services of one protocol. They may overlap."""

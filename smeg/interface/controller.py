@@ -117,7 +117,8 @@ class InterfaceController:
         self._former.act(schedule)
         if not self._interface.is_open:
             return out
-        if self._has_plan_to_make() and schedule.is_due(self._schedule_plan(now)):
+        needs_plan = self._planner.is_outdated or self._interface.needs_plan
+        if needs_plan and not self._awaits_firewall and schedule.is_due(self._schedule_plan(now)):
             return out + self._apply_plan(now)
         for message in self._monitor.act(schedule):
             self._planner.handle(message)
@@ -171,9 +172,6 @@ class InterfaceController:
         self._former.close()
         self._monitor.port.stop_relaying()
         self._interface.close()
-
-    def _has_plan_to_make(self) -> bool:
-        return not self._awaits_firewall and (self._planner.is_outdated or self._interface.needs_plan)
 
     def _schedule_plan(self, now: float) -> float:
         """Update the waits for the next plan, and return the time at which the last one ends."""

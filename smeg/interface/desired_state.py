@@ -75,6 +75,7 @@ def member_peers(
 
 
 def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
+    """Whether it is live, and its own tunnel gets its packets (`via`). A relay that decrypts forwards only IPv6."""
     return neighbour not in view.pruned and hops.via(neighbour) == neighbour
 
 
@@ -85,7 +86,7 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers))
     # During a key rotation, packets from each of this node's addresses leave through the interface with that address.
     rotation_routes = {overlay_prefix(view.mesh)} if own.key in view.rekeyed else set()
-    # These may only handshake: the temporary keys of reachability tests, and devices that their other peer serves.
+    # These may only handshake: the temporary keys of reachability tests, and devices now connected to another peer.
     without_prefixes = (*view.dial_back_keys, *view.standby_keys)
     wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}

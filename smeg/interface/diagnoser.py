@@ -8,7 +8,7 @@ because they need fresh WireGuard counters. The Paths actor carries the messages
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 
 from smeg import messages as m
@@ -16,11 +16,10 @@ from smeg.core import Message
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.errors import RemoteError
 from smeg.gossip_versions import Since
-from smeg.interface.interface import Interface
+from smeg.interface.interface import Interface, Stats
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.udp_tester import UdpTester
 from smeg.model.timeouts import TimeoutMargin
-from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.diagnosis import steps
 from smeg.paths.diagnosis.causes import Observation, diagnose
 from smeg.paths.diagnosis.initiator import HandshakeTest, Initiator
@@ -63,9 +62,7 @@ class Diagnoser:
         with suppress(RemoteError):
             self._received_steps.append((message.member, steps.read(message.body)))
 
-    def poll(
-        self, stats: Mapping[bytes, PeerStats], polled: m.TunnelsPolled, in_use: Container[NodeKey], now: float
-    ) -> list[Message]:
+    def poll(self, stats: Stats, polled: m.TunnelsPolled, in_use: Container[NodeKey], now: float) -> list[Message]:
         self.initiator.set_troubled(self._troubled(polled), now)
         outgoing = list(self._handle_steps(stats, now))
         self._port.await_initiations(self._responder.poll_awaited_indexes(now))
@@ -95,7 +92,7 @@ class Diagnoser:
         is_online = key in view.members and key not in view.pruned and key not in view.down
         return is_online and view.members[key].record.protocol >= Since.TUNNEL_TESTS
 
-    def _handle_steps(self, stats: Mapping[bytes, PeerStats], now: float) -> Iterator[tuple[NodeKey, steps.Step]]:
+    def _handle_steps(self, stats: Stats, now: float) -> Iterator[tuple[NodeKey, steps.Step]]:
         while self._received_steps:
             key, step = self._received_steps.popleft()
             member = self._planner.view.members.get(key)
@@ -113,7 +110,7 @@ class Diagnoser:
             else:
                 self.initiator.receive_step(key, step, now)
 
-    def _send_handshake(self, test: HandshakeTest, stats: Mapping[bytes, PeerStats], now: float) -> None:
+    def _send_handshake(self, test: HandshakeTest, stats: Stats, now: float) -> None:
         planner, wireguard = self._planner, self._wireguard_key(test.member)
         try:
             # The clock gives whole seconds, and WireGuard's own handshake may have had a later time within this second.

@@ -10,11 +10,14 @@ from collections.abc import Iterable, Mapping
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.tunnels.interface import PeerStats, WgPeer
+from smeg.interface.interface import Stats
+from smeg.model.tunnels.interface import WgPeer
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.view import View
 from smeg.relaying.table import MOVE_GRACE
 
+Planned = Mapping[bytes, WgPeer]
+Corrections = dict[bytes, Endpoint]
 MONITOR_AFTER_MOVE = MOVE_GRACE + 1.0
 """Seconds after a tunnel has left its relay in which that relay's last packets may still arrive."""
 
@@ -36,9 +39,7 @@ class FormerRelays:
         """Whether any tunnel needs another check."""
         return bool(self._relays)
 
-    def poll_drifted(
-        self, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], now: float
-    ) -> dict[bytes, Endpoint]:
+    def poll_drifted(self, stats: Stats, planned: Planned, now: float) -> Corrections:
         """Corrections for tunnels that send to their former relay again. Drops the tunnels whose time is over."""
         corrections = {}
         for key, (relay, _) in self._relays.items():
@@ -49,9 +50,7 @@ class FormerRelays:
         return corrections
 
 
-def drifted_to_relay(
-    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
-) -> dict[bytes, Endpoint]:
+def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, planned: Planned) -> Corrections:
     """Corrections for a client's direct tunnels that have roamed to another member, which has relayed a late packet.
     The tunnels of the `relayed` members are meant to do so."""
     members = view.members
@@ -72,9 +71,7 @@ def drifted_to_relay(
     return {key: wanted for key, (current, wanted) in moved.items() if current in owners and owners[current] != key}
 
 
-def former_keys_at_stale_relays(
-    view: View, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
-) -> dict[bytes, Endpoint]:
+def former_keys_at_stale_relays(view: View, stats: Stats, planned: Planned) -> Corrections:
     """Corrections for members that have rotated their WireGuard key, if the former key's tunnel uses another relay than
     the new key's. Only the new key's tunnel is tested, so a failure of that other relay would go unnoticed."""
     if not view.rekeyed:
@@ -93,15 +90,13 @@ def former_keys_at_stale_relays(
     return corrections
 
 
-def drifted_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint]:
+def drifted_from_tcp(view: View, stats: Stats) -> Corrections:
     """Corrections for tunnels that have roamed from TCP back to UDP, where perhaps only small packets get through."""
     chosen = {view.members[key].certified.wireguard: at for key, at in view.by_tcp.items() if key in view.members}
     return {key: at for key, at in chosen.items() if key in stats and stats[key].endpoint != at}
 
 
-def roamed_relays(
-    view: View, relays: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
-) -> dict[NodeKey, Endpoint]:
+def roamed_relays(view: View, relays: Iterable[NodeKey], stats: Stats, planned: Planned) -> dict[NodeKey, Endpoint]:
     """The relays whose own tunnels are at another endpoint than planned, each with its current endpoint. These stay:
     a relay knows a sender only by the endpoint of their tunnel, so the tunnels through the relay have to follow."""
     roamed = {}
@@ -113,9 +108,7 @@ def roamed_relays(
     return roamed
 
 
-def stuck_on_closed_tcp(
-    view: View, closed: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
-) -> dict[bytes, Endpoint]:
+def stuck_on_closed_tcp(view: View, closed: Mapping[NodeKey, int], stats: Stats, planned: Planned) -> Corrections:
     """Corrections for tunnels that still send to the local proxy port of a closed TCP connection. `closed` has these
     ports. A peer behind NAT is left out, because only that peer can repair the tunnel."""
     corrections = {}

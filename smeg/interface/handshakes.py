@@ -15,7 +15,7 @@ from collections.abc import Collection, Container, Iterable, Mapping
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.interface.drift import FormerRelays
-from smeg.interface.interface import Interface
+from smeg.interface.interface import Interface, Stats
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.membership.members import Members
 from smeg.model.timeouts import TimeoutMargin
@@ -153,10 +153,7 @@ def _pop_due(times: dict[bytes, float], now: float, limit: int) -> list[bytes]:
 
 
 def sessions_unknown_to_relays(
-    members: Members,
-    before: Mapping[NodeKey, NodeKey],
-    after: Mapping[NodeKey, NodeKey],
-    stats: Mapping[bytes, PeerStats],
+    members: Members, before: Mapping[NodeKey, NodeKey], after: Mapping[NodeKey, NodeKey], stats: Stats
 ) -> list[bytes]:
     """The peers whose sessions their new relays do not know. A relay knows a session only if it has forwarded the
     handshake. `before` and `after`: member → its relay."""

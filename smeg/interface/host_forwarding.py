@@ -23,5 +23,6 @@ class HostForwarding:
         is_relay = self._relays_for_peers or bool(view.members.rings.clients)
         # Relays forward encrypted packets without IP forwarding. Only older versions need them decrypted.
         decrypts = is_relay and bool(view.members.decrypting_relays)
-        is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients or view.standby_keys))
+        has_devices = bool(view.static_clients or view.standby_keys)  # Served here, or able to fail over to this node.
+        is_needed = not view.is_client and (self._bridges or decrypts or has_devices)
         return [m.ForwardingNeeded(view.mesh, is_needed, self._bridges)]

@@ -33,6 +33,7 @@ from smeg.model.tunnels.interface import (
 from smeg.replacing import replace
 
 OpenBackend = Callable[[InterfaceSpec], Backend]
+Stats = Mapping[bytes, PeerStats]
 RETRY_AFTER = 5.0
 """Seconds that callers wait after a failure."""
 BRIEF_KEEPALIVE = 25
@@ -183,11 +184,11 @@ class Interface:
             return False
         return link == replace(found, public_key=link.public_key, listen_port=link.listen_port, fwmark=link.fwmark)
 
-    def read_stats(self) -> Mapping[bytes, PeerStats]:
+    def read_stats(self) -> Stats:
         """Like `try_read_stats`, but empty after a failure."""
         return self.try_read_stats() or {}
 
-    def try_read_stats(self) -> Mapping[bytes, PeerStats] | None:
+    def try_read_stats(self) -> Stats | None:
         """Poll WireGuard for the counters of all peers. None after a failure, whose reason the next check finds."""
         try:
             return self.backend.handshakes() if self.backend is not None else None

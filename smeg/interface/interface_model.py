@@ -72,22 +72,20 @@ class InterfaceModel:
                 case RemoveRoute(prefix, table):
                     self._routes[table].discard(prefix)
                 case RemovePeer(key):
-                    self._remove_peer(key)
+                    self._release_prefixes(self._peers.pop(key, None))
                 case SetPeer(peer, adds):
                     if adds and (before := self._peers.get(peer.public_key)):
                         peer = replace(peer, allowed_ips=tuple({*before.allowed_ips, *peer.allowed_ips}))
                     self._set_peer(peer)
 
-    def _remove_peer(self, key: bytes) -> None:
-        if gone := self._peers.pop(key, None):
-            for prefix in gone.allowed_ips:
-                del self._owners[prefix]
+    def _release_prefixes(self, peer: WgPeer | None) -> None:
+        for prefix in peer.allowed_ips if peer is not None else ():
+            del self._owners[prefix]
 
     def _set_peer(self, peer: WgPeer) -> None:
         peers, owners = self._peers, self._owners
-        if before := peers.get(peer.public_key):
-            for prefix in before.allowed_ips:
-                del owners[prefix]
+        before = peers.get(peer.public_key)
+        self._release_prefixes(before)
         for prefix in peer.allowed_ips:
             holder = owners.get(prefix)
             if holder is not None:

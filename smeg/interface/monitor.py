@@ -23,14 +23,14 @@ from smeg.interface.device_tunnels import DeviceTunnels
 from smeg.interface.diagnoser import Diagnoser
 from smeg.interface.direct_prober import DirectProber
 from smeg.interface.handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
-from smeg.interface.interface import Interface
+from smeg.interface.interface import Interface, Stats
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.meter import PathMeter
 from smeg.interface.reports import TunnelReports
 from smeg.interface.udp_tester import UdpTester
 from smeg.interface.underlay import Underlay
 from smeg.model.timeouts import TimeoutMargin
-from smeg.model.tunnels.interface import PeerStats, has_session
+from smeg.model.tunnels.interface import has_session
 from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE, WAKE_DELAY, EndpointSearches, Search
 from smeg.paths.evidence.outdated import OutdatedEvidence
@@ -42,7 +42,6 @@ from smeg.relaying.shared_port import SharedPort
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-Stats = Mapping[bytes, PeerStats]
 FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
 STANDBY_POLL_SECONDS = 2.0
@@ -192,6 +191,7 @@ class TunnelMonitor:
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
         self._interface.reset_peers(new_by_tcp.values())
         self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
+        # A client's idle tunnel with its backup relay needs a new handshake before it can become a direct path.
         self._prober.restart_standby_tunnel()
 
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:

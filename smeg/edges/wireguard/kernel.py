@@ -191,7 +191,6 @@ def _peer_attributes(operations: Iterable[SetPeer | RemovePeer]) -> Iterator[byt
 
 
 def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
-    """A peer, split into several parts if it has many prefixes."""
     match operation:
         case RemovePeer(key):
             yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_WGPEER_F_REMOVE_ME))))

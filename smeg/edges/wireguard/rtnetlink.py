@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import errno
 import os
-from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_address
+from ipaddress import IPv4Interface, IPv6Interface, ip_address
 from pathlib import Path
 from socket import AF_INET, AF_INET6, NETLINK_ROUTE
 
@@ -23,11 +23,9 @@ from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADE
 from smeg.edges.wireguard import route_messages as codec
 from smeg.edges.wireguard.errors import GONE_ERRNOS, device_gone, ipv6_disabled, translate_errors
 from smeg.edges.wireguard.route_messages import FAMILIES, message
-from smeg.model.host_setup.kernel_routing import PROTOCOL, ForeignRule, KernelRoute, RoutingRule
+from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ForeignRule, KernelRoute, RoutingRule
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import NO_POLICY_ROUTING
-
-_UNICAST = rtnl.rt_type["unicast"]
 
 
 class Link(Struct, frozen=True):
@@ -42,7 +40,7 @@ class Link(Struct, frozen=True):
 class NextHop(Struct, frozen=True):
     index: int
     """The index of the link."""
-    neighbour: IPv4Address | IPv6Address
+    neighbour: Address
     """The next router, or the destination itself if it is on the link."""
     mtu: int
     """In bytes; 0 for that of the link."""
@@ -165,9 +163,7 @@ class RouteSocket:
         with translate_errors(f"remove the route {route.prefix}", "the kernel", ignored=(errno.ESRCH, errno.ENODEV)):
             self._request(rtnl.RTM_DELROUTE, CHANGE, codec.route_message(route))
 
-    def next_hop(
-        self, address: IPv4Address | IPv6Address, source: IPv4Address | IPv6Address | None = None
-    ) -> NextHop | None:
+    def next_hop(self, address: Address, source: Address | None = None) -> NextHop | None:
         """Look up the route for WireGuard's own (marked) packets. None unless it is a plain unicast route. Raises
         `LocalError` if there is no route. `source` matters for policy routing."""
         without_zone = str(address).partition("%")[0]
@@ -176,7 +172,8 @@ class RouteSocket:
         query = message(rtmsg, family=FAMILIES[address.version], **to_fields, RTA_MARK=DIRECT_MARK, **source_fields)
         with translate_errors("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
-        if route["type"] != _UNICAST or not route.get("oif") or route.get("via") or route.get("encap_type"):
+        is_unicast = route["type"] == rtnl.rt_type["unicast"]
+        if not is_unicast or not route.get("oif") or route.get("via") or route.get("encap_type"):
             return None
         neighbour = ip_address(route.get("gateway", address))
         return NextHop(route.get("oif"), neighbour, route.get(("metrics", "mtu"), 0))

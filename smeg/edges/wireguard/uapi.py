@@ -120,10 +120,8 @@ class DeviceReader:
         with _translate_parse_errors():
             # With a leading newline, the first line splits off like any other.
             body, _, last = f"\n{response.decode('ascii')}".rstrip("\n").rpartition("\n")
-            number = _parse_errno(last)
-        if number:
-            raise error_for_errno(number, "read the state", "the userspace WireGuard device")
-        with _translate_parse_errors():
+            if number := _parse_errno(last):
+                raise error_for_errno(number, "read the state", "the userspace WireGuard device")
             head, *peer_texts = body.split("\npublic_key=")
             public_key, listen_port, fwmark = self._parse_device_lines(head)
             self._peer_cache = {text: self._peer_cache.get(text) or _parse_peer(text) for text in peer_texts}
